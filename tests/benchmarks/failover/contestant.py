@@ -85,6 +85,10 @@ class Contestant(Protocol):
         """Seconds from its suspicion of a lost host to the notification; None: it sends none."""
         ...
 
+    async def by_hand(self, host: str) -> float | None:
+        """Seconds for a start without a cluster, on what the lost host left; None: not tried."""
+        ...
+
     async def verify(self) -> None:
         """Called after every fault. Raises if the service has lost what it acknowledged."""
 
@@ -163,6 +167,10 @@ class OnNodes:
 
     async def notified(self, host: str, began: float) -> float | None:
         """Nothing, where no channel is configured."""
+        return None
+
+    async def by_hand(self, host: str) -> float | None:
+        """Nothing, where the service has no disk."""
         return None
 
     async def verify(self) -> None:

@@ -46,12 +46,14 @@ _METHOD = """\
 - *Three busy hosts* have no witness. Each runs a ledger of its own and is lost in turn, and the
   ledger fails back before the next fault. Two of them run a notifier with a `log` channel.
 - *PostgreSQL on a volume* runs on ext4 on a synchronously replicated volume of 512 MiB, attached by
-  nbdfuse and a loop device; only this cluster uses TLS. One client commits a row every 10 ms
+  FUSE and a loop device; only this cluster uses TLS. One client commits a row every 10 ms
   throughout. The observer commits rows too, with a deadline of 2 s, and the outage ends with its
   first commit on the other host; so *start* includes the promotion of the copy, the check of the
   file system and PostgreSQL's crash recovery. After each fault every acknowledged row must be
   there, or the contestant fails. That tests the replication, not the disks: the nodes share a page
   cache. The row has no ratio, because Pacemaker would need DRBD, which this kernel does not have.
+  The *start by hand* follows each fault. It mounts a copy of the lost host's image on a loop
+  device, starts PostgreSQL, and ends with the first commit.
 - The faults are spread evenly over a polling interval: a second, or the ten of Pacemaker's monitor.
   The cluster is healthy before each fault: every node is back and votes, every replica is current.
   The leader is left to chance; the notes above say how often it was the lost host.
@@ -66,15 +68,16 @@ _METHOD = """\
   whose start returns as soon as it answers, monitored every 10 s, which is what `pcs` takes from
   an agent's metadata; resource-stickiness 1, also as `pcs` has it. Detect ends with the new
   membership or the failed monitor, decide is the time to the request to fence, and from the
-  proof to the start operation; after a failed monitor, to the stop operation.
+  proof to the start operation; after a failed monitor, to the stop operation. The row with a
+  token of 1 s has `token: 1000` and `token_coefficient: 0`, so its consensus is 1.2 s.
 - keepalived: VRRP at its defaults (an advertisement a second) moves an address between two hosts
   where the ledger runs already. It proves nothing and starts nothing; so it is a lower bound for
   services without state, not a peer. It notes only when it becomes master.
 """
 _SHARED = """\
-- The three busy hosts fill the machine, so they run alone, and so does Pacemaker at its defaults.
-  Of the others, {at_once} clusters share the machine, each in a network of its own. So a node of
-  another cluster may boot during an outage, and lengthen it.
+- The three busy hosts fill the machine, so they run alone, as do PostgreSQL and Pacemaker at its
+  defaults. Of the others, {at_once} clusters share the machine, each in a network of its own. So a
+  node of another cluster may boot during an outage, and lengthen it.
 """
 
 
@@ -113,7 +116,7 @@ def _section(fault: str, results: Sequence[Result]) -> str:
         for one in results
         if (found := summaries[one.name]) is not None
     ]
-    lines += ["", *_led(fault, results), *_notified(fault, results)]
+    lines += ["", *_led(fault, results), *_notified(fault, results), *_by_hand(fault, results)]
     return "\n".join(lines).rstrip() + "\n"
 
 
@@ -145,6 +148,16 @@ def _notified(fault: str, results: Sequence[Result]) -> Iterator[str]:
             yield (
                 f"- {one.title}: from the suspicion to its notification, median "
                 f"{median(times):.2f}, 95th percentile {percentile(times, 95):.2f}."
+            )
+
+
+def _by_hand(fault: str, results: Sequence[Result]) -> Iterator[str]:
+    for one in results:
+        if runs := [run for run in one.of(fault) if run.by_hand is not None]:
+            more = median(run.phases["start"] - run.by_hand for run in runs)
+            yield (
+                f"- {one.title}: the start by hand takes {median(r.by_hand for r in runs):.2f}, "
+                f"and that of the failover {more:.2f} more."
             )
 
 

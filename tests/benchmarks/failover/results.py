@@ -22,6 +22,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     `led`: what the lost host led besides the service, in the contestant's words.
     `notified`: from the suspicion of the lost host until a channel had that news.
+    `by_hand`: how long the same start takes without a cluster.
     """
 
     fault: str
@@ -31,6 +32,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     answered_by: str
     led: str = ""
     notified: float | None = None
+    by_hand: float | None = None
 
 
 class Result(msgspec.Struct, frozen=True, kw_only=True):

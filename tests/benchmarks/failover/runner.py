@@ -60,6 +60,7 @@ def told(run: Run) -> str:
     where = run.answered_by if run.answered_by == run.owner else f"{run.owner}, {run.answered_by}"
     led = f"; it also led: {run.led}" if run.led else ""
     notified = "" if run.notified is None else f"; notified after {run.notified:.2f} s"
+    phases += "" if run.by_hand is None else f"; by hand {run.by_hand:.2f}"
     return f"{run.outage:.2f} s ({phases}); {where}{notified}{led}"
 
 
@@ -97,6 +98,7 @@ async def _one(contestant: Contestant, fault: str) -> tuple[Run, float]:
         answered_by=new.host,
         led=led,
         notified=await contestant.notified(owner, began) if fault == HOST else None,
+        by_hand=await contestant.by_hand(owner),
     )
     return run, new.answered
 

@@ -28,8 +28,9 @@ CONTESTANTS = {
     "holdfast-slow-device": Entry(Holdfast.slow_device, 13),
     "holdfast-lease-only": Entry(Holdfast.lease_only, 18),
     "holdfast-fast": Entry(Holdfast.fast, 7),
-    "holdfast-postgres": Entry(Postgres, 25),
+    "holdfast-postgres": Entry(Postgres, 25, alone=True),
     "pacemaker": Entry(Pacemaker, 27, alone=True),
+    "pacemaker-tuned": Entry(partial(Pacemaker, tuned=True), 12),
     "pacemaker-slow-device": Entry(partial(Pacemaker, slow=True), 17),
     "keepalived": Entry(Keepalived, 7),
 }

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
+from holdfast.clock import monotonic
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.disk import LINKS
 from holdfast.kinds.filesystem.task import Task
@@ -24,6 +25,7 @@ from tests.benchmarks.failover.results import HOST
 from tests.postgres import database
 from tests.postgres.cluster import COMMAND_WITHIN, PROGRAM
 from tests.support.lab import Lab
+from tests.volumes.tools import run
 
 VOLUME = "bench"
 COMMIT_WITHIN = 2.0
@@ -106,6 +108,30 @@ class Postgres(Holdfast):
         await super().boot()
         for loops in self._loops:
             await loops.follow()
+
+    async def by_hand(self, host: str) -> float:
+        """From the mount of a copy of the lost host's image until the first commit."""
+        image, root = self._folder / "by-hand.raw", self._folder / "by-hand"
+        run("cp", self.nodes[host].folder / "volume.raw", image)
+        run("sync", image)
+        client = Client("127.0.0.1", PORT, COMMIT_WITHIN)
+
+        def commit() -> str | None:
+            with contextlib.suppress(OSError):
+                return client.ask("insert into answered select min(round) - 1 from answered")
+            return None
+
+        began = monotonic()
+        with database.mounted(image, root), contextlib.closing(client):
+            (root / "data/postmaster.pid").unlink()
+            argv = [PROGRAM, root / "data", "-h", "127.0.0.1", "-p", str(PORT)]
+            server = await asyncio.create_subprocess_exec(*argv, stderr=subprocess.DEVNULL)
+            try:
+                with Probe({"by hand": commit}).looking() as probe:
+                    return probe.answering(COMMAND_WITHIN).answered - began
+            finally:
+                server.terminate()
+                await server.wait()
 
     async def verify(self) -> None:
         """On the host that is left. Raises LostWrites."""

@@ -1,4 +1,4 @@
-"""Pacemaker and Corosync at their defaults, with stonith, on three nodes of which one stands by."""
+"""Pacemaker and Corosync, with stonith, on three nodes of which one stands by."""
 
 import asyncio
 import subprocess
@@ -27,7 +27,7 @@ totem {{
   version: 2
   cluster_name: bench
   transport: knet
-}}
+{totem}}}
 quorum {{
   provider: corosync_votequorum
 }}
@@ -85,7 +85,7 @@ _CIB = """\
     <operations>
       <op id="ledger-start" name="start" interval="0s" timeout="20s"/>
       <op id="ledger-stop" name="stop" interval="0s" timeout="20s"/>
-      <op id="ledger-monitor" name="monitor" interval="10s" timeout="20s"/>
+      <op id="ledger-monitor" name="monitor" interval="{monitor:g}s" timeout="20s"/>
     </operations>
   </primitive>
 </resources>
@@ -105,8 +105,13 @@ class Pacemaker(OnNodes):
     name = "pacemaker"
     title = "Pacemaker + Corosync, defaults, stonith"
 
-    def __init__(self, lab: Lab, folder: Path, *, slow: bool = False) -> None:
+    def __init__(self, lab: Lab, folder: Path, *, slow: bool = False, tuned: bool = False) -> None:
         super().__init__(lab, folder, slow=slow)
+        self._monitor, totem = MONITOR_EVERY, ""
+        if tuned:
+            self.name += "-tuned"
+            self.title = "Pacemaker + Corosync, token and monitor of 1 s, stonith"
+            self._monitor, totem = 1.0, "  token: 1000\n  token_coefficient: 0\n"
         if slow:
             self.name += "-slow-device"
             self.title += f" by a device that takes {SLOW_DEVICE:g} s"
@@ -117,7 +122,7 @@ class Pacemaker(OnNodes):
         for node in self.nodes.values():
             node.add(HERE / "fence_bench.py", "/usr/sbin/fence_bench")
             node.add(HERE / "ledger", "/usr/lib/ocf/resource.d/holdfast/ledger")
-            config = _COROSYNC.format(folder=node.folder, nodes="".join(entries))
+            config = _COROSYNC.format(folder=node.folder, nodes="".join(entries), totem=totem)
             node.disk("/etc/corosync", {"corosync.conf": config})
             node.disk("/var/lib/corosync")
             node.disk("/var/lib/pacemaker")
@@ -126,7 +131,7 @@ class Pacemaker(OnNodes):
 
     def interval(self, fault: str) -> float:
         """A killed process is noticed by the monitor operation."""
-        return MONITOR_EVERY if fault == APPLICATION else super().interval(fault)
+        return self._monitor if fault == APPLICATION else super().interval(fault)
 
     def versions(self) -> dict[str, str]:
         """As Debian packages them."""
@@ -173,7 +178,11 @@ class Pacemaker(OnNodes):
 
     async def _configure(self) -> bool:
         text = _CIB.format(
-            switch=self.switch.path, python=sys.executable, port=PORT, data=self.data
+            switch=self.switch.path,
+            python=sys.executable,
+            port=PORT,
+            data=self.data,
+            monitor=self._monitor,
         )
         return await self._said(text, "cibadmin", "--replace", "--xml-pipe") is not None
 
