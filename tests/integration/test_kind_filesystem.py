@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from holdfast.kinds.filesystem import notes
@@ -15,6 +16,7 @@ from holdfast.kinds.filesystem.disk import LINKS, loops
 from holdfast.kinds.filesystem.kind import supported
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local import mounts
 from holdfast.storage_replication.control import Resize
 from tests.support import replicated
 from tests.support.data_path import DataPath, running
@@ -324,3 +326,22 @@ def test_a_volume_that_another_mount_namespace_has_copied_is_detached(served):
         it.ok("stop")
         assert idle.poll() is None
     assert loops_of(it) == []
+
+
+def test_a_stop_leaves_another_disk_with_the_same_numbers_alone(tmp_path, device):
+    """The note is edited, since a test beside this one could take the numbers that are freed."""
+    it, other = files(tmp_path, device), tmp_path / "other"
+    it.ok("start")
+    task = it.config.task()
+    if not (note := notes.read(task)).medium:
+        pytest.skip("this kernel does not number its disks")
+    other.mkdir()
+    run("umount", it.root)
+    run("mount", device, other)
+    seen = notes.Seen.of(mounts.at(mounts.read(), str(other)))
+    earlier = msgspec.structs.replace(note, mount=seen, medium="0")
+    (notes.folder(task) / "mounted.json").write_bytes(msgspec.json.encode(earlier))
+    with busy("sh", "-c", "echo; exec sleep 1d", where=other) as user:
+        it.ok("stop")
+        assert user.poll() is None
+    assert os.path.ismount(other)

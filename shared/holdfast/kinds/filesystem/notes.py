@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.kinds.filesystem.task import Problem, Task
-from holdfast.local import proctable
+from holdfast.local import block_device, proctable
 from holdfast.local.files import replace_atomically
 from holdfast.local.mounts import Mount
 
@@ -51,6 +51,8 @@ class Note(msgspec.Struct, frozen=True, kw_only=True):
     mount: Seen | None = None
     filled: int = 0
     """The size of its volume when the mount was last grown to it; 0: never."""
+    medium: str | None = None
+    """`block_device.sequence` of its disk: the kernel reuses device numbers and mount ids."""
 
 
 def folder(task: Task) -> Path:
@@ -68,6 +70,8 @@ def read(task: Task) -> Note | None:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise Problem(f"{path} cannot be read: {error}; unmount by hand, then remove it") from error
+    if note.disk and note.medium and block_device.sequence(note.disk) not in (note.medium, None):
+        return None  # the number is another disk's now, so the noted mount has ended
     return note if note.name in ("", task.name) else None
 
 
@@ -85,6 +89,8 @@ def locked(task: Task) -> Iterator[None]:
 
 def keep(task: Task, note: Note) -> None:
     """Only while `locked`. Raises OSError."""
+    if note.disk and (medium := block_device.sequence(note.disk)):
+        note = msgspec.structs.replace(note, medium=medium)
     replace_atomically(folder(task) / _NAME, msgspec.json.encode(note), mode=0o600)
 
 
