@@ -2,6 +2,7 @@
 
 import contextlib
 import ctypes
+import errno
 import mmap
 import os
 import shutil
@@ -9,6 +10,7 @@ import signal
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import pytest
 
@@ -121,3 +123,30 @@ def test_a_live_pass_accepts_only_files_that_vanish(node, tmp_path, monkeypatch,
             node.copy()
         assert "llistxattr" in node.move()[1]
     assert (node.move(), node.read()) == (("volume", ""), {"data"})
+
+
+def test_a_writer_whose_main_thread_has_ended_is_found(node):
+    script = """if 1:
+        import ctypes, sys, threading
+        file = open(sys.argv[1], "w")
+        threading.Thread(target=sys.stdin.read).start()
+        ctypes.CDLL(None).pthread_exit(0)"""
+    argv = [sys.executable, "-c", script, node.log / "late"]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE) as writer:
+        deadline = time.monotonic() + 60
+        while ") Z " not in Path(f"/proc/{writer.pid}/stat").read_text():
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        assert f"process {writer.pid}" in str(inspecting.writers([str(node.log)]))
+
+
+def test_a_search_that_lacks_descriptors_has_not_found_nobody(node, monkeypatch):
+    def listdir(path, real=os.listdir):
+        if str(path).endswith("/fd"):
+            raise OSError(errno.ENFILE, "too many open files")
+        return real(path)
+
+    monkeypatch.setattr(os, "listdir", listdir)
+    with pytest.raises(OSError, match="too many"):
+        inspecting.writers([str(node.log)])
+    monkeypatch.undo()

@@ -78,19 +78,17 @@ def held(device: str) -> bool:
 
 def writers(device: str) -> list[int]:
     """The processes that have the device open for writing. Raises OSError."""
-    found = []
-    for pid in proctable.pids():
-        with may_be_absent(or_forbidden=True):
-            if any(_writes(f"/proc/{pid}/fd/{fd}", device) for fd in os.listdir(f"/proc/{pid}/fd")):
-                found.append(pid)
-    return found
+    return [
+        pid
+        for pid in proctable.pids()
+        if any(_writes(link, device) for link in proctable.open_for_writing(pid))
+    ]
 
 
 def _writes(link: str, device: str) -> bool:
     with may_be_absent(or_forbidden=True):
         # Only below /dev: to stat a file of a dead NFS server hangs.
-        writable = os.lstat(link).st_mode & stat.S_IWUSR
-        return bool(writable) and os.readlink(link).startswith("/dev/") and number(link) == device
+        return os.readlink(link).startswith("/dev/") and number(link) == device
     return False
 
 

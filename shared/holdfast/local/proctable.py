@@ -2,11 +2,15 @@
 
 import contextlib
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from stat import S_IWUSR
 
 from holdfast.local import kernel_file
 from holdfast.local.absent import may_be_absent
+
+DESCRIPTORS, FOLDERS = 2, 3
+_KCMP = {"x86_64": 312, "aarch64": 272, "riscv64": 272, "ppc64le": 354, "s390x": 343}
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +115,39 @@ def _children(pid: int) -> list[int]:
             ):
                 found += map(int, file.read().split())
     return found
+
+
+def threads(pid: int) -> list[int]:
+    """Each has an entry in /proc. Raises OSError if that cannot be told."""
+    with may_be_absent(or_forbidden=True):
+        return list(map(int, os.listdir(f"/proc/{pid}/task")))
+    return []
+
+
+def shares(one: int, other: int, what: int) -> bool:
+    """Whether the kernel says that two threads share their DESCRIPTORS, or their FOLDERS."""
+    import ctypes  # not at the top: few who read processes need it
+
+    if not one or (call := _KCMP.get(os.uname().machine)) is None:
+        return False
+    return bool(ctypes.pythonapi.syscall(*map(ctypes.c_long, (call, one, other, what, 0, 0))) == 0)
+
+
+def open_for_writing(pid: int) -> Iterator[str]:
+    """The links to those descriptors of a process. Raises OSError if that cannot be told.
+
+    A thread may have descriptors of its own, and a main thread that has ended shows none.
+    """
+    last = 0
+    for thread in threads(pid):
+        if shares(last, thread, DESCRIPTORS):
+            continue
+        with may_be_absent(or_forbidden=True):
+            for number in os.listdir(f"/proc/{thread}/fd"):
+                with may_be_absent():
+                    if os.lstat(link := f"/proc/{thread}/fd/{number}").st_mode & S_IWUSR:
+                        yield link
+            last = thread
 
 
 def name(pid: int) -> str:

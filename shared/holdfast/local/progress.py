@@ -9,11 +9,10 @@ import math
 import os
 import re
 from collections.abc import Iterable, Mapping
-from pathlib import Path
 from typing import NamedTuple
 
 from holdfast import clock
-from holdfast.local import block_device, kernel_file, mounts
+from holdfast.local import block_device, kernel_file, mounts, proctable
 
 SAMPLE_EVERY = 0.5
 LONGEST = 900.0
@@ -69,7 +68,8 @@ class Progress:
 
 def blocked(pids: Iterable[int]) -> bool:
     """Whether a thread of these processes sleeps as one does that waits for storage. May hang."""
-    for task in itertools.islice(itertools.chain.from_iterable(map(_tasks, pids)), MOST_THREADS):
+    tasks = (f"/proc/{pid}/task/{one}" for pid in pids for one in proctable.threads(pid))
+    for task in itertools.islice(tasks, MOST_THREADS):
         with contextlib.suppress(OSError):
             if kernel_file.read(f"{task}/stat").rpartition(b") ")[2].startswith(b"D"):
                 return True
@@ -90,13 +90,6 @@ def parse_mountstats(text: str) -> dict[str, Counters]:
             read, written = (int(calls[2]), 0) if calls[1] == "READ" else (0, int(calls[2]))
             found[point] = Counters(reads + read, writes + written, took + int(calls[3]) / 1000)
     return found
-
-
-def _tasks(pid: int) -> list[Path]:
-    try:
-        return list(Path(f"/proc/{pid}/task").iterdir())
-    except OSError:
-        return []
 
 
 def _read(paths: Iterable[str]) -> dict[str, Counters]:

@@ -4,7 +4,6 @@ A bind mount, or a folder where nothing is mounted, has the device number of wha
 So a user is known by the mount that the kernel names for its file, not by that number.
 """
 
-import ctypes
 import os
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -23,9 +22,6 @@ _OURS = re.compile(
     r"(\..*)?|(.*/)?holdfast"
 )
 _LINKS = {"cwd": "works in", "root": "has as its root", "exe": "runs"}
-_KCMP = {"x86_64": 312, "aarch64": 272, "riscv64": 272, "ppc64le": 354, "s390x": 343}
-_KCMP_FILES, _KCMP_FS = 2, 3
-_LIBC, _MACHINE = ctypes.CDLL(None), os.uname().machine
 _RING, _CONTEXT = "anon_inode:[io_uring]", "anon_inode:[fscontext]"
 
 
@@ -73,20 +69,20 @@ class Search:
         return described((pid, next(self._uses(pid), "")) for pid in among if pid != os.getpid())
 
     def _uses(self, pid: int) -> Iterator[str]:
-        first = ""
+        first = 0
         for entry in namespaces.threads(pid):
             thread = f"/proc/{entry}"
             with unless_gone():
-                if not _shares(first, entry, _KCMP_FS):
+                if not proctable.shares(first, int(entry), proctable.FOLDERS):
                     for link, how in _LINKS.items():
                         if self._is_on(path := f"{thread}/{link}"):
                             yield f"{how} {os.readlink(path)}"
-                if not _shares(first, entry, _KCMP_FILES):
+                if not proctable.shares(first, int(entry), proctable.DESCRIPTORS):
                     for number in os.listdir(f"{thread}/fd"):
                         with unless_gone():
                             yield from self._by_descriptor(pid, thread, number)
                 if not first and os.readlink(f"{thread}/root"):  # an ended thread has none
-                    first = entry
+                    first = int(entry)
                     yield from self._by_memory(thread)
 
     def _by_descriptor(self, pid: int, thread: str, number: str) -> Iterator[str]:
@@ -185,14 +181,6 @@ def spare(name: str, command: list[str]) -> bool:
 
 def _about(process: str, number: str) -> str:
     return files.read(f"{process}/fdinfo/{number}")
-
-
-def _shares(first: str, thread: str, what: int) -> bool:
-    """Whether the kernel says that two threads share their folders, or their descriptors."""
-    if not first or _MACHINE not in _KCMP:
-        return False
-    arguments = _KCMP[_MACHINE], int(first), int(thread), what, 0, 0
-    return bool(_LIBC.syscall(*map(ctypes.c_long, arguments)) == 0)
 
 
 def _ancestors() -> set[int]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from holdfast.kinds.filesystem import files, namespaces
 from holdfast.kinds.folders import reaching
-from holdfast.local import mounts
+from holdfast.local import mounts, proctable
 from holdfast.local.mounts import Mount
 
 _SOFTWARE = ("/bin", "/boot", "/dev", "/etc", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr")
@@ -118,22 +118,24 @@ def _held(own: tuple[str, ...], harmless: set[int]) -> _Held:
     for pid in filter(str.isdecimal, os.listdir("/proc")):
         if _cgroup(pid).startswith(own):
             continue
-        with contextlib.suppress(OSError):  # it ended just now
-            for link in _writable(Path("/proc", pid)):
+        with files.unless_gone():
+            for link in _writable(int(pid)):
                 if file := files.opened(link, harmless):
                     found.setdefault(file.inode, set()).add((file.device, pid))
     return found
 
 
-def _writable(process: Path) -> Iterator[Path]:
+def _writable(pid: int) -> Iterator[str]:
     """The links to its working and root folders, and to what it has open or mapped for writing."""
-    yield from (process / "cwd", process / "root")
-    for link in (process / "fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            if link.lstat().st_mode & stat.S_IWUSR:
-                yield link
-    for span in re.finditer(rb"(?m)^(\w+)-(\w+) .w.s ", (process / "maps").read_bytes()):
-        yield process / f"map_files/{int(span[1], 16):x}-{int(span[2], 16):x}"
+    yield from proctable.open_for_writing(pid)
+    maps = ""
+    for thread in proctable.threads(pid):
+        yield from (f"/proc/{thread}/cwd", f"/proc/{thread}/root")
+        with files.unless_gone():
+            if not maps:  # a main thread that has ended shows none
+                maps = files.read(f"/proc/{thread}/maps")
+                for span in re.finditer(r"(?m)^(\w+)-(\w+) .w.s ", maps):
+                    yield f"/proc/{thread}/map_files/{int(span[1], 16):x}-{int(span[2], 16):x}"
 
 
 def _among(path: str, held: _Held) -> Iterator[tuple[str, list[str]]]:
