@@ -319,3 +319,12 @@ async def test_no_write_is_overtaken_by_zeroes_that_began_before(
     assert order == ["elsewhere", "zero", "write", "zero again"]
     assert file.pread(8192, 4) == b"last"
     volume.close()
+
+
+async def test_a_sparse_file_does_not_grow_beyond_its_disk(tmp_path: Path) -> None:
+    (path := tmp_path / "sparse").write_bytes(bytes(MIB))
+    disk, file = os.statvfs(path), RawFile(path)
+    with pytest.raises(OSError, match="MiB of free space"):
+        file.grow(disk.f_blocks * disk.f_frsize + MIB)
+    file.close()
+    assert path.stat().st_size == MIB

@@ -268,6 +268,12 @@ class RawFile:
     def grow(self, size: int) -> None:
         """At least `size` bytes, durably. A device must have them already. Raises OSError."""
         if not self._device and size > self.size:
+            # The file stays sparse, but a volume cannot shrink once its copy has run out of room.
+            if (lack := size - 512 * os.fstat(self._fd).st_blocks - room(self._fd)) > 0:
+                mib = -(-lack >> 20)
+                raise OSError(
+                    errno.ENOSPC, f"the disk of {self.path} lacks {mib} MiB of free space"
+                )
             os.ftruncate(self._fd, size)
             self._flusher.sync_now()
         self.size = os.lseek(self._fd, 0, os.SEEK_END)

@@ -228,7 +228,7 @@ class Orders:
             done=resolver(added),
         )
         self._node.know({name: member})
-        await _in_time(added, "its dirty map is not durable yet")
+        await _in_time(added, lambda: "its dirty map is not durable yet")
 
     async def _resize(self, size: int) -> None:
         node, primary = self._node, self._node.primary
@@ -252,9 +252,13 @@ class Orders:
         elif node.growth.size != size:
             raise self._not_now(f"it is growing to {node.growth.size} bytes", "wait for that")
         assert self._growing is not None
-        await _in_time(
-            self._growing, "not all counted members have grown yet; the resize continues"
-        )
+
+        def late() -> str:
+            peers = primary.members.peers.values()
+            small = ", ".join(one.name for one in peers if one.counts and one.size < size)
+            return f"no room is ready yet on {small or 'the primary'}; the resize continues"
+
+        await _in_time(self._growing, late)
 
     def _verify(self, order: Verify) -> None:
         primary = self._node.primary
@@ -304,13 +308,13 @@ class Orders:
         return self._node.not_now(problem, cure)
 
 
-async def _in_time(future: asyncio.Future[int], problem: str) -> None:
+async def _in_time(future: asyncio.Future[int], problem: Callable[[], str]) -> None:
     """Raises NotNow, OSError."""
     try:
         async with asyncio.timeout(DEADLINE):
             error = await asyncio.shield(future)
     except TimeoutError:
-        raise NotNow(problem, place="data path", cure="repeat the order later") from None
+        raise NotNow(problem(), place="data path", cure="repeat the order later") from None
     if error:
         raise OSError(error, os.strerror(error))
 
