@@ -40,7 +40,7 @@ IPv6AcceptRA=no
 
 class DebianHost(ContainerHost):
     loop_devices = 8
-    routes = True
+    routes = tunes = True
     sees_folder = False
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:

@@ -42,6 +42,8 @@ class ContainerHost(SystemContainer):
     loop_devices = 1
     routes = False
     """Whether the host may change its network's settings, as Docker does for its bridge."""
+    tunes = False
+    """Whether the host may change the queues of its own loop devices."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         super().__init__(folder, namespace, name, octet)
@@ -80,7 +82,10 @@ class ContainerHost(SystemContainer):
         for _ in range(self.loop_devices):
             self._loops.append(_add_loop())
             loop = f"loop{self._loops[-1]}"
-            (self._room / "block" / loop).symlink_to(_BLOCKS / loop)
+            if self.tunes:
+                (self._room / "block" / loop).mkdir()
+            else:
+                (self._room / "block" / loop).symlink_to(_BLOCKS / loop)
             node = f"b /dev/{loop} 0600 - - - {(_BLOCKS / loop / 'dev').read_text()}"
             (self.root / f"etc/tmpfiles.d/{loop}.conf").write_text(node)
 
@@ -106,6 +111,8 @@ class ContainerHost(SystemContainer):
         binds = ["--bind=/dev/fuse"]
         shown = {Path("/sys/block"): self._room / "block", **self.read_only}
         binds += [f"--bind-ro={source}:{target}" for target, source in shown.items()]
+        if self.tunes:
+            binds += [f"--bind={_BLOCKS}/loop{one}:/sys/block/loop{one}" for one in self._loops]
         with self._switch:
             self.powered, self.boots = True, self.boots + 1
             self._start(self._boot_script(), self.root, *binds)
