@@ -248,6 +248,8 @@ class ProbeName(StrEnum):
         "A majority of the voters grants the node its lease.")
     VOTE = ("vote", "network", "failover_decider", _FAULT,
         "A voter answers the leader.")
+    BUS_STORE = ("bus-store", "storage", "failover_decider", _FAULT,
+        "A voter's nats-server keeps its replicas of the records and the events.")
 
     # Holdfast's own services and files
     HANDS = ("hands", "host_os", "failover_decider", _STEP,

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from holdfast.client.connection import Which
+from holdfast.client.findings import degradations
 from holdfast.clock import monotonic, wall_time
 from holdfast.console.commands import maintenance
 from holdfast.ledger.client import ExchangeError, exchange
@@ -130,3 +131,14 @@ async def test_without_a_majority_of_voters_the_group_ends_before_its_lease(
             assert seen.envelope.time > stopped.envelope.time
     await cluster.audit()
     assert_one_owner_at_a_time(cluster)
+
+
+async def test_a_voter_without_its_nats_server_is_not_healthy(cluster: RunningCluster) -> None:
+    owner, began = await cluster.owner(), wall_time()
+    place = max(one for one in cluster.local.places if one != owner)
+    with held_down(cluster, place):
+        await cluster.seen("health_signal", since=began, probe="bus-store", state="failed")
+        status = await cluster.status_where(lambda now: place in now.notices, "it is named")
+        assert f"nats-server of {place}" in " ".join(degradations(status))
+    await cluster.seen("health_signal", since=began, probe="bus-store", state="ok")
+    await cluster.healthy()

@@ -43,6 +43,7 @@ from holdfast.failover_decider.shell.buckets import (
     keep_to_voters,
     reserve_when_due,
 )
+from holdfast.failover_decider.shell.bus_store import BusStore
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.distrust import Distrust
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
@@ -206,11 +207,13 @@ class Decider:
         """On a witness nobody else says what is wrong with it; on hosts their monitor does."""
         rt = self._rt
         file = Watched(rt.config_file, rt.place, home=rt.home)
+        store = BusStore(rt)
+        rt.spawn(store.run(), "bus store")
         while True:
             problem = "" if rt.place in rt.cluster.nodes else await asyncio.to_thread(file.problem)
             problem = self._configurations.problem or rt.following.problem or problem
             problem = problem or self._configurations.rejected
-            self._voter.notice = problem[:1000]
+            self._voter.notice = (store.problem or problem)[:1000]
             await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
             await asyncio.sleep(ticks.until(POLL_FILE_EVERY))
 
