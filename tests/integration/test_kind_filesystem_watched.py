@@ -228,7 +228,8 @@ async def test_a_look_that_is_slow_is_waited_for(device, tmp_path, monkeypatch):
     told = []
     looking = asyncio.create_task(watch.make(config, KNOWN).run(lambda how, _: told.append(how)))
     try:
-        await until(lambda: len(told) > 1, within=watch.HANGS)
+        await until(lambda: Health.OK in told, within=watch.HANGS)
     finally:
         await end(looking)
-    assert told[:2] == [Health.UNKNOWN, Health.OK]
+    # Reported once more if the look's own write is seen, which changes the reason.
+    assert told[: told.index(Health.OK)] in ([Health.UNKNOWN], [Health.UNKNOWN] * 2)

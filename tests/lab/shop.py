@@ -14,7 +14,7 @@ from tests.lab import ear
 from tests.lab.cluster import Cluster
 from tests.lab.ear import Ear
 from tests.lab.installed import InstalledCluster
-from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, Machine, machines, need
+from tests.lab.machines import DISK, HERE_OCTET, LAN, OBSERVER, Machine, machines, need
 from tests.lab.storages import Storage
 
 WRITER = Path(__file__).with_name("writer.py")
@@ -142,12 +142,14 @@ def opened(
     cluster_file: str = CLUSTER,
     *,
     systemd: bool = False,
+    disk: int = DISK,
 ) -> Iterator[Shop]:
     """On this kind of storage, with these lines for its file system."""
     need(*kind.tools)
     setup = InstalledCluster if systemd else Cluster
     text = cluster_file.format(volume=kind.volume, more=files or (EXT4 if kind.disk else ""))
     with machines(folder, "alpha", "beta", "storage") as (alpha, beta, storage):
+        alpha.disk = beta.disk = disk
         if kind.share:
             storage.boot()
             kind.share(storage)

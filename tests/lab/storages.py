@@ -65,6 +65,12 @@ REPLICATED = Storage(
     ("nbd-client", "modprobe"),
     _stray("/dev/nbd0"),
 )
+REPLICATED_BY_FUSE = Storage(
+    REPLICATED.volume,
+    ("nbdfuse", "fusermount3", *REPLICATED.tools),
+    f"grep -q fuse.holdfast /proc/mounts && {_stray('/dev/loop0')}",
+    reach=lambda host, _: host.run("rm $(realpath $(command -v nbd-client))"),
+)
 
 
 def local_disk(host, _=None):

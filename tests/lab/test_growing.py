@@ -46,7 +46,9 @@ def shop(folder):
     need("nbdfuse", "mkfs.xfs", "mkfs.btrfs")
     text = CLUSTER + _volume("xfs", 7789) + _volume("btrfs", 7790)
     files = EXT4 + _resources("xfs") + _resources("btrfs")
-    with opened(folder, storages.REPLICATED._replace(reach=_reach), files, text) as made:
+    with opened(
+        folder, storages.REPLICATED._replace(reach=_reach), files, text, disk=1 << 30
+    ) as made:
         yield made
 
 

@@ -33,17 +33,6 @@ def test_the_server_refuses_an_old_owner_that_goes_on_writing(shop):
     owner.run("umount /tmp/stray")
 
 
-def test_a_slow_server_has_not_failed(shop):
-    owner, _ = shop.settled()
-    acted = shop.do("events --since all").count(" resource_stopped ")
-    with shop.storage.receiving_at(SAN, "16mbit"):
-        owner.run("dd if=/dev/zero of=/srv/orders/import bs=1M count=60 conv=fsync", within=300)
-    owner.run("rm /srv/orders/import")
-    assert shop.settled()[0] is owner
-    events = shop.do("events --since all")
-    assert events.count(" resource_stopped ") == acted, shop.account()
-
-
 def test_a_server_that_nobody_reaches_moves_nothing(shop):
     owner, other = shop.settled()
     told = len(shop.ear.told)

@@ -12,6 +12,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 ROUNDS = range(int(os.environ.get("LAB_ROUNDS", "1")))
 DRIVERS = {
     "replicated": storages.REPLICATED,
+    "fuse": storages.REPLICATED_BY_FUSE,
     "drbd": storages.drbd(),
     "iscsi": storages.ISCSI,
     "nfs4": storages.nfs(4.1),

@@ -69,7 +69,7 @@ class FilesystemWatcher:
         disk, until = progress.Progress(self._storage), began + progress.LONGEST
         try:
             while clock.monotonic() < min(max(began, disk.wrote_at), until) + HANGS:
-                await asyncio.wait([look], timeout=progress.SAMPLE_EVERY)
+                await asyncio.wait([look], timeout=min(WITHIN, progress.SAMPLE_EVERY))
                 if look.done():
                     return command.result_of(look.result())
                 disk.sample()

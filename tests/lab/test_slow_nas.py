@@ -1,0 +1,23 @@
+"""An NFS server whose queue is longer than the probe's deadline has not failed."""
+
+import pytest
+
+from tests.lab import storages
+from tests.lab.machines import SAN
+from tests.lab.shop import opened
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+
+def test_an_import_over_a_slow_link_is_no_fault(tmp_path):
+    nas = storages.nfs(3)
+    # As on a host with a fence device. A soft mount gives up by itself.
+    hard = nas._replace(volume=nas.volume.replace("timeout = 9", 'options = "hard"'))
+    with opened(tmp_path, hard) as shop:
+        owner, _ = shop.settled()
+        before = set(shop.do("events --since all").splitlines())
+        with shop.storage.receiving_at(SAN, "16mbit"):
+            owner.run("dd if=/dev/zero of=/srv/orders/import bs=1M count=80 conv=fsync", within=300)
+        shop.writes(owner)
+        new = set(shop.do("events --since all").splitlines()) - before
+        assert not [one for one in new if " is failed " in one or " resource_stopped " in one]
