@@ -5,11 +5,9 @@ import os
 import re
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from holdfast.timing import PROFILES
 from tests.apps.applications.postgresql import TABLESPACE, PostgreSQL
 from tests.lab.machines import LAN
 
@@ -118,23 +116,6 @@ class Days:
             ]
         for chore in chores:
             chore.result()
-
-    def stall(self):
-        """No harmless day: all places stand still until the lease is over."""
-        before = self._history()
-        with self._scenario.step("stall"):
-            with contextlib.ExitStack() as stack:
-                for place in self._site.places:
-                    stack.enter_context(place.frozen())
-                time.sleep(2 * PROFILES["standard"].ttl)
-            self._site.until("the loss is recorded", lambda: " lease_lost " in str(self._history()))
-            (group,) = self._site.desk.status()["groups"]
-            self._scenario.owner = self._site[group["owner"]]
-        why = self._site.holdfast(f"why {group['group']}")
-        sys.stdout.write(why)
-        assert "lease" in why
-        assert "the application has failed" not in why
-        assert " recovery_started " not in str(set(self._history()) - set(before))
 
     def power_cut(self):
         """In the middle of an import, with busy processors and a slow disk on the standby."""

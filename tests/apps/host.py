@@ -109,15 +109,6 @@ class DebianHost(ContainerHost):
         finally:
             file.write_text(free)
 
-    @contextlib.contextmanager
-    def frozen(self) -> Iterator[None]:
-        """No process of the host runs, while its clock does."""
-        (self._cgroup / "cgroup.freeze").write_text("1")
-        try:
-            yield
-        finally:
-            (self._cgroup / "cgroup.freeze").write_text("0")
-
     def switch_on(self) -> None:
         self._await_disk()
         super().switch_on()

@@ -43,4 +43,3 @@ def test_nothing_is_restarted_and_a_power_cut_is_survived(name, tmp_path):
             for day in plan.split():
                 days.harmless(day)
             days.power_cut()
-            days.stall()

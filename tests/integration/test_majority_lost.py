@@ -142,3 +142,25 @@ async def test_a_voter_without_its_nats_server_is_not_healthy(cluster: RunningCl
         assert f"nats-server of {place}" in " ".join(degradations(status))
     await cluster.seen("health_signal", since=began, probe="bus-store", state="ok")
     await cluster.healthy()
+
+
+async def test_a_lease_that_ends_while_recovery_is_away_is_the_cause(
+    cluster: RunningCluster,
+) -> None:
+    """As when everything stalls, and systemd's watchdog then restarts recovery."""
+    owner, began = await cluster.owner(), wall_time()
+    with ExitStack() as stalled:
+        for place in cluster.local.places:
+            cluster.send(place, "failover_decider", signal.SIGSTOP)
+            stalled.callback(cluster.send, place, "failover_decider", signal.SIGCONT)
+        cluster.send(owner, "recovery", signal.SIGSTOP)
+        await asyncio.sleep(TTL)
+        cluster.send(owner, "recovery", signal.SIGKILL)
+        lost = await cluster.seen("lease_lost", since=began, node=owner)
+    cause = await cluster.seen("cause_diagnosed", since=began, node=owner)
+    assert (cause.data["cause"], "lease ran out" in cause.data["reason"]) == ("host_lost", True)
+    moved = await cluster.seen("move_completed", since=began)
+    assert moved.envelope.correlationid == lost.envelope.correlationid
+    assert not list(filter(event("recovery_started"), cluster.follower.since(began)))
+    await cluster.healthy()
+    await cluster.audit()

@@ -308,7 +308,7 @@ async def test_back_without_a_bus_after_the_lease_everything_is_stopped(
     nats_server.start()
     assert (await alpha.group("stopped")).epoch == 1
     stopped = await alpha.event(GroupStopped)
-    assert stopped.causationid is not None
+    assert stopped.correlationid == (await alpha.event(LeaseLost)).correlationid
 
 
 @pytest.mark.slow

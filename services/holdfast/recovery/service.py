@@ -51,6 +51,7 @@ from holdfast.wire import (
 )
 from holdfast.wire.domains import DefineRequest, Offer
 from holdfast.wire.message import Message
+from holdfast.wire.pulses import LEASE_PASSED
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
@@ -180,6 +181,7 @@ class Recovery:
     async def run(self) -> None:
         """Work until stopping."""
         self._rt.paths.start(self._rt.spawn)
+        self._record_lapse()
         self._groups.run()
         self._rehearsals.resume()
         self._rt.before_stopping = self._leaving.before_exit
@@ -357,11 +359,18 @@ class Recovery:
         group, lease_until = actor.plan.group, self._lease.valid_until
         return self._maintenance.ignores(group, signal, monotonic(), lease_until)
 
-    def _lease_changed(self, change: Literal["acquired", "lost"]) -> None:
+    def _record_lapse(self) -> None:
+        """After a stall, systemd may end this service before it has noticed the lease's end."""
+        states = (one.state for one in self._actors.values() if one.state.boot == self._rt.boot)
+        ran = any(one.may_run for state in states for one in state.resources.values())
+        if ran and not self._lease.tenure.held:
+            self._lease_changed("lost", LEASE_PASSED)
+
+    def _lease_changed(self, change: Literal["acquired", "lost"], why: str = LOST) -> None:
         """Say so, and if it is lost stop the groups. The signal is what everything follows from."""
         held = change == "acquired"
         place, boot, term = self._rt.place, self._rt.boot, self._lease.term
-        reason = f"a majority of voters granted term {term}" if held else LOST
+        reason = f"a majority of voters granted term {term}" if held else why
         signal = HealthSignal(
             layer=Layer.NETWORK,
             node=place,

@@ -83,6 +83,8 @@ class Diagnosed(msgspec.Struct, frozen=True, kw_only=True):
     incident: EventId
 
 
+LEASE_PASSED = "the lease ran out while the recovery service was away"
+"""The reason of a group that recovery stops right after its own restart."""
 FAILED_REHEARSAL = "its last rehearsal failed"
 """How a `GroupReport.obstacle` begins that is nothing else."""
 

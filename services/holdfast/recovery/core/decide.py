@@ -28,6 +28,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Job, Shutdown
 from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
+from holdfast.wire.pulses import LEASE_PASSED
 
 RUNNING = ("active", "recovering")
 MIGRATION_ORDERED_WITHIN = 20.0
@@ -166,6 +167,9 @@ def _end_all(step: Step, event: LeaseEnded | ShutdownBegan | Shutdown) -> None:
         return
     stopping = state.work is not None and state.work.kind in ("stop", "lease", "confirm")
     if stopping:
+        if event.reason == state.reason == LEASE_PASSED:  # the stop began before this was recorded
+            step.set_job(root=event.event, last=event.event, incident=event.incident)
+            step.set(event=event.event, incident=event.incident)
         jobs.probe_now(step)
         return
     if state.work is None and state.all_stopped():

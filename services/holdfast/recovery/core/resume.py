@@ -7,8 +7,8 @@ from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import Action, Job, ResourceState
 from holdfast.recovery.core.step import Step
+from holdfast.wire.pulses import LEASE_PASSED
 
-LEASE_PASSED = "the lease ran out while the recovery service was away"
 _ENDING = ("stop", "discard", "migrate")
 ADDED = "the cluster file has new resources for it: checking whether they run"
 

@@ -17,6 +17,7 @@ from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, SignalSummary
+from holdfast.wire.pulses import LEASE_PASSED
 
 _OF_A_FAILURE = (Rule.FAILED_AT_OWNER, Rule.NO_OTHER_NODE)
 _OF_MEMORY = (ProbeName.MEMORY, ProbeName.PRESSURE.of("memory"), ProbeName.OOM.of("host"))
@@ -47,6 +48,12 @@ def behind(state: State, view: GroupView, rule: Rule, after: Cause) -> CauseDiag
         case Rule.OWNER_STOPPED_IT if report is not None and report.resumable:
             stopped = f"it stopped {view.group} when its lease ended or a shutdown began"
             return replace(_of_the_host(owner, ProbeName.LEASE, stopped, after), group=view.group)
+        case Rule.OWNER_STOPPED_IT | Rule.FAILED_AT_OWNER | Rule.NO_OTHER_NODE if (
+            report is not None and report.reason == LEASE_PASSED
+        ):
+            return replace(
+                _of_the_host(owner, ProbeName.LEASE, LEASE_PASSED, after), group=view.group
+            )
         case Rule.VOLUME_UNSERVED | Rule.REPORT_ONLY:
             signal = volumes.unusable(state, view.group, owner)
             return _of_a_volume(state, view, signal) if signal is not None else None
