@@ -47,8 +47,8 @@ class Progress:
         self.wrote_at = -math.inf
         """The same for a write. Reads also complete on a file system that is frozen."""
         self.busy = 0.0
-        """The seconds for which the storage has worked on requests that have completed."""
-        self._counted_until = clock.monotonic()
+        """The seconds that completed requests have taken, and at most those that have passed."""
+        self._began = clock.monotonic()
 
     def sample(self) -> None:
         """Read the counters."""
@@ -62,8 +62,8 @@ class Progress:
         if any(new.writes > old.writes for old, new in pairs):
             self.wrote_at = now
         if took := [new.took - old.took for old, new in pairs if new[:2] != old[:2]]:
-            self.busy += min(max(0.0, *took), now - self._counted_until)
-            self.completed_at = self._counted_until = now
+            self.busy = min(self.busy + max(0.0, *took), now - self._began)
+            self.completed_at = now
 
 
 def blocked(pids: Iterable[int]) -> bool:

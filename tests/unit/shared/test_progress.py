@@ -25,6 +25,10 @@ def test_only_the_time_of_completed_requests_counts():
     assert after((1, 1, 50), (1, 1, 50), (2, 1, 70)) == (20, False)
 
 
+def test_a_quick_request_does_not_shorten_the_slow_one_beside_it():
+    assert after((0, 0, 0), (1, 0, 0.1), (1, 1, 20.1)) == (20, True)
+
+
 def test_requests_in_parallel_count_once_and_cover_no_later_hang():
     assert after((0, 0, 0), (0, 99, 900), (0, 99, 900), (0, 99, 900)) == (10, True)
 
