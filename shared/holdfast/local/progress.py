@@ -4,6 +4,7 @@ Block devices and NFS mounts have such counters. Reading them never waits for th
 """
 
 import contextlib
+import functools
 import itertools
 import math
 import os
@@ -92,9 +93,14 @@ def parse_mountstats(text: str) -> dict[str, Counters]:
     return found
 
 
+@functools.lru_cache(maxsize=1)
+def _table(_period: float) -> list[mounts.Mount]:
+    """All actions share one reading, since a host may have thousands of mounts."""
+    return mounts.read(mounts.host_table())
+
+
 def _read(paths: Iterable[str]) -> dict[str, Counters]:
-    source = mounts.host_table()
-    table, devices, exports = mounts.read(source), set[str](), set[str]()
+    table, devices, exports = _table(clock.monotonic() // SAMPLE_EVERY), set[str](), set[str]()
     for path in paths:
         if path.startswith("/dev/"):
             devices.add(block_device.number(path))
@@ -104,7 +110,8 @@ def _read(paths: Iterable[str]) -> dict[str, Counters]:
             devices.add(mount.device)
     found = {}
     if exports:
-        every = parse_mountstats(os.fsdecode(source.with_name("mountstats").read_bytes()))
+        text = os.fsdecode(mounts.host_table().with_name("mountstats").read_bytes())
+        every = parse_mountstats(text)
         found = {point: every[point] for point in exports & every.keys()}
     for device in devices:
         with contextlib.suppress(OSError):

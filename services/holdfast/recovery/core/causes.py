@@ -30,6 +30,7 @@ MOVE_BEGINS_WITHIN = 10.0
 """Seconds by which an overdue restart stays behind the move away from a neighbour."""
 REPORTED_AFTER = 15.0
 """Seconds for which checks must fail without a restart before the group counts as not served."""
+_SHOW_PROGRESS = frozenset({ProbeName.SLOW_DISK, ProbeName.SLOW_COPY})
 
 
 def _evidence(plan: GroupPlan, resource: str, received: SignalReceived) -> list[SignalSummary]:
@@ -129,10 +130,7 @@ def _failing_since(state: GroupState, resource: str, signal: SignalSummary) -> f
 def _limit(plan: GroupPlan, diagnosis: Diagnosis) -> float:
     """Seconds for which the checks may fail without a restart. A move goes first."""
     probes = {ProbeName.family_of(one.probe) or one.probe for one in diagnosis.evidence}
-    if diagnosis.cause is Cause.SLOW_STORAGE and probes & {
-        ProbeName.SLOW_DISK,
-        ProbeName.SLOW_COPY,
-    }:
+    if diagnosis.cause is Cause.SLOW_STORAGE and probes & _SHOW_PROGRESS:
         return plan.slow_disk_restart_after
     move_begins_by = {
         Response.SWITCH_OVER: VOLUME_MOVE_GOES_FIRST,

@@ -76,7 +76,8 @@ class _Ending:
 
     def _overdue(self) -> bool:
         """The time that slow storage takes does not count: a killed user has to wait for that."""
-        self._storage.sample()
+        if self._asked or not self._task.binds:  # others may keep a bound folder's disk busy
+            self._storage.sample()
         return time.monotonic() >= self._until + min(self._storage.busy, progress.LONGEST)
 
     def unmount(self, *, thorough: bool = False) -> Remains:
