@@ -127,7 +127,7 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
     readme = (ROOT / "README.md").read_text("utf-8").partition("## How fast it is")[2]
     medians = re.findall(r"\*\*(\d+\.\d+)\*\*", _text("benchmarks/failover.md"))
     shown = re.findall(r"\| (\d+\.\d+) (?=\|)", readme)
-    assert len(shown) == 7
+    assert len(shown) == 10
     assert set(shown) <= set(medians)
 
 

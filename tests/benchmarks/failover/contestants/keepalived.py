@@ -68,6 +68,7 @@ class Keepalived(OnNodes):
             notify = node.folder / "notify"
             notify.write_text(_NOTIFY.format(folder=node.folder))
             notify.chmod(0o755)
+            (node.folder / "master").touch()  # the address answers before the script has run
             (node.folder / "start").write_text(
                 _START.format(folder=node.folder, data=data, epoch=epoch, port=PORT)
             )
