@@ -81,6 +81,7 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
                 assert alpha.run(SERVICES) == before
         # As on RHEL, whose sudo does not search /usr/local/bin.
         alpha.run("sudo env PATH=/usr/sbin:/usr/bin holdfast status")
+        site.on_each(lambda host: host.run("command -v nbd-client"), site.hosts)
 
 
 def test_a_cluster_from_wheels_changes_to_the_package_and_then_to_debian_13(tmp_path, deb):
