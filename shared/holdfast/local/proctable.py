@@ -130,7 +130,7 @@ def shares(one: int, other: int, what: int) -> bool:
 
     if not one or (call := _KCMP.get(os.uname().machine)) is None:
         return False
-    return bool(ctypes.pythonapi.syscall(*map(ctypes.c_long, (call, one, other, what, 0, 0))) == 0)
+    return bool(ctypes.CDLL(None).syscall(*map(ctypes.c_long, (call, one, other, what, 0, 0))) == 0)
 
 
 def open_for_writing(pid: int) -> Iterator[str]:
