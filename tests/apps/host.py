@@ -27,6 +27,7 @@ _MOUNT = """
 mount -o loop "${1%/*}/disk.img" "$1"
 export SYSTEMD_NSPAWN_TMPFS_TMP=0
 """
+_PIECE = 1 << 16
 _THROTTLE = Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 _NETWORK = f"""\
 [Match]
@@ -92,6 +93,29 @@ class DebianHost(ContainerHost):
                 yield self.root
             finally:
                 self.root = mount_point
+
+    def save_disk(self) -> None:
+        """Keep the disk of a host that is off for `restore_disk`."""
+        self._await_disk()
+        subprocess.run(["cp", "--sparse=always", self._image, self._room / "saved"], check=True)
+
+    def restore_disk(self) -> None:
+        """Only what differs is written: the host's first sync would wait for a whole copy."""
+        self._await_disk()
+        with (self._room / "saved").open("rb") as saved, self._image.open("r+b") as image:
+            for at in {*_pieces(saved.fileno()), *_pieces(image.fileno())}:
+                data = os.pread(saved.fileno(), _PIECE, at)
+                if data != os.pread(image.fileno(), _PIECE, at):
+                    os.pwrite(image.fileno(), data, at)
+
+    def drop_packets(self, matches: list[str]) -> None:
+        """Until its next boot, the host loses the packets of these nftables matches."""
+        rules = "".join(f"{match} drop; " for match in matches)
+        for hook in ("input", "output") if matches else ():
+            chain = f"chain {hook} {{ type filter hook {hook} priority 0; {rules}}};"
+            lab.run(
+                "nsenter", f"--target={self._init()}", "--net", "nft", f"table ip t {{{chain}}}"
+            )
 
     @contextlib.contextmanager
     def disk_limited(self, rate: int) -> Iterator[None]:
@@ -199,6 +223,16 @@ class DebianHost(ContainerHost):
     def _remove_disk(self) -> None:
         if self._room.exists():
             shutil.rmtree(self._room)
+
+
+def _pieces(file: int) -> Iterator[int]:
+    """The offsets of a sparse file's pieces that hold data."""
+    at = 0
+    with contextlib.suppress(OSError):  # no more data
+        while True:
+            at = os.lseek(file, at, os.SEEK_DATA) // _PIECE * _PIECE
+            yield at
+            at += _PIECE
 
 
 def _attached(image: Path) -> bool:

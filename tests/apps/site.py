@@ -91,14 +91,18 @@ class Site:
             time.sleep(0.25)
         return result
 
+    def save_journals(self, folder: Path) -> None:
+        for one in self.places:
+            (folder / f"{one.name}.journal").write_text(_journal(one))
+
     def logs(self, lines: int = 40) -> str:
         """The status, and the end of each journal. The site's folder gets the whole journals."""
         parts = [self.desk.run("timeout 30 holdfast status", code=None)]
         events = self.desk.run("timeout 30 holdfast events --since all", code=None)
         (self.folder / "events").write_text(events)
+        self.save_journals(self.folder)
         for one in self.places:
-            journal = _journal(one)
-            (self.folder / f"{one.name}.journal").write_text(journal)
+            journal = (self.folder / f"{one.name}.journal").read_text()
             parts += [f"--- {one.name}", *(line[:300] for line in journal.splitlines()[-lines:])]
         return "\n".join([*parts, f"--- journals, events and typed commands: {self.folder}"])
 
