@@ -112,3 +112,9 @@ def test_a_repetition_does_not_take_an_incomplete_snapshot_for_the_kept_state(st
     assert to_keep() is None
     with pytest.raises(HoldfastError, match="that snapshot on beta"):
         to_keep(**state_of_it)
+
+
+def test_a_copy_on_a_node_that_may_not_run_the_group_can_restore_it():
+    made = cluster()
+    made = replace(made, groups={"g": replace(made.groups["g"], nodes=["alpha"])})
+    assert plans.restorable(made, "g") == ("g", ["alpha", "beta"])

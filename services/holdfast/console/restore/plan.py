@@ -74,8 +74,7 @@ def restorable(cluster: ClusterFile, name: str) -> tuple[str, list[str]]:
     if not volumes:
         cure = "`holdfast volume list` shows the volumes; a new cluster first needs the group"
         raise HoldfastError("it is no group with a replicated volume", place=name, cure=cure)
-    nodes = cluster.groups[group].nodes
-    return group, [node for node in nodes if all(node in one.members for one in volumes)]
+    return group, [node for node in cluster.nodes if all(node in one.members for one in volumes)]
 
 
 def require_versions(cluster: ClusterFile, status: StatusReply, group: str) -> None:
