@@ -134,7 +134,15 @@ def shares(one: int, other: int, what: int) -> bool:
 
 
 def open_for_writing(pid: int) -> Iterator[str]:
-    """The links to those descriptors of a process. Raises OSError if that cannot be told.
+    """Those of `descriptors` that have write access."""
+    for link in descriptors(pid):
+        with may_be_absent(or_forbidden=True):
+            if os.lstat(link).st_mode & S_IWUSR:
+                yield link
+
+
+def descriptors(pid: int) -> Iterator[str]:
+    """The links to the descriptors of a process. Raises OSError if that cannot be told.
 
     A thread may have descriptors of its own, and a main thread that has ended shows none.
     """
@@ -143,10 +151,7 @@ def open_for_writing(pid: int) -> Iterator[str]:
         if shares(last, thread, DESCRIPTORS):
             continue
         with may_be_absent(or_forbidden=True):
-            for number in os.listdir(f"/proc/{thread}/fd"):
-                with may_be_absent():
-                    if os.lstat(link := f"/proc/{thread}/fd/{number}").st_mode & S_IWUSR:
-                        yield link
+            yield from (f"/proc/{thread}/fd/{one}" for one in os.listdir(f"/proc/{thread}/fd"))
             last = thread
 
 

@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 from typing import Literal
 
 from holdfast import clock
-from holdfast.local import mounts
+from holdfast.local import mounts, proctable
 from holdfast.local.mounts import Mount
 
 Nature = Literal["data", "log", "cache"]
@@ -158,7 +158,8 @@ def _table(process: Path) -> list[Mount]:
 
 def _writable(process: Path) -> Iterator[tuple[Path, str]]:
     """Each link of /proc that has write access, with the path that it names."""
-    for link in (*(process / "fd").iterdir(), *(process / "map_files").iterdir()):
+    opened = map(Path, proctable.descriptors(int(process.name)))
+    for link in (*opened, *(process / "map_files").iterdir()):
         with contextlib.suppress(FileNotFoundError):
             if link.lstat().st_mode & stat.S_IWUSR:
                 inside = os.readlink(link)

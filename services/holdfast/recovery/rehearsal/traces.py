@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.local import child_log
+from holdfast.local import child_log, proctable
 from holdfast.local.mounts import within
 from holdfast.recovery.rehearsal import tree
 from holdfast.recovery.rehearsal.plan import Examination, Plan, Traces
@@ -133,7 +133,7 @@ def _open_devices(plan: Plan) -> set[int]:
     found = set()
     for pid in Slice(plan.id).whole.pids():
         with contextlib.suppress(OSError):
-            for link in Path(f"/proc/{pid}/fd").iterdir():
+            for link in map(Path, proctable.descriptors(pid)):
                 with contextlib.suppress(OSError):
                     if stat.S_ISREG((about := link.stat()).st_mode):
                         found.add(about.st_dev)

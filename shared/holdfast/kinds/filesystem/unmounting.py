@@ -252,9 +252,10 @@ def _who(found: list[User], uses: list[Use], said: str = "") -> str:
 
 def _send(user: User, number: signal.Signals) -> None:
     """By its pidfd: its number may be somebody else's by now."""
-    with contextlib.suppress(ProcessLookupError, PermissionError):
+    with contextlib.suppress(ProcessLookupError, FileNotFoundError, PermissionError):
         process = pidfds.of(user.pid)
         try:
-            pidfds.send_signal(process, number)
+            if proctable.start_ticks(user.pid) == user.ticks:
+                pidfds.send_signal(process, number)
         finally:
             os.close(process)

@@ -34,6 +34,8 @@ class User:
     how: str
     spared: bool
     """It is ended by nobody: process 1, a way in for operators, or Holdfast itself."""
+    ticks: int
+    """Its start, which with the pid names the process."""
 
     def __str__(self) -> str:
         return f"{self.name} ({self.pid}: {self.how})"
@@ -135,7 +137,7 @@ def described(uses: Iterable[tuple[int, str]]) -> list[User]:
             if how:
                 name = proctable.name(pid)
                 spared = pid in above or spare(name, proctable.arguments(pid))
-                found.append(User(pid, name, how, spared))
+                found.append(User(pid, name, how, spared, proctable.start_ticks(pid)))
     return found
 
 

@@ -70,9 +70,8 @@ def _processes(path: Path, but: str | None) -> list[str]:
     device = about.st_rdev if stat.S_ISBLK(about.st_mode) else 0
     found = []
     for process in proctable.pids():
-        folder = f"/proc/{process}/fd"
         try:
-            opened = [f"{folder}/{number}" for number in os.listdir(folder)]
+            opened = proctable.descriptors(process)
             if process != os.getpid() and any(_same(one, path, device) for one in opened):
                 name = proctable.name(process)
                 if name != but:
