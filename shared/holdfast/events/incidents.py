@@ -30,6 +30,7 @@ class _Incident(EventData, frozen=True, kw_only=True):
     reason: Reason
     command: Command = ""
     cause: CauseName = ""
+    served: Annotated[Seconds, Meta(description="since `since`, between repeated failures")] = 0.0
 
 
 @event("incident_opened")
@@ -51,5 +52,5 @@ class IncidentResolved(EventData, frozen=True, kw_only=True):
     since: Annotated[WallTime, Meta(description="the last sign of life, or the first signal")]
     state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
-    lasted: Annotated[Seconds, Meta(description="the outage: from `since` until it served again")]
+    lasted: Annotated[Seconds, Meta(description="the outage: the time without service")]
     cause: CauseName = ""

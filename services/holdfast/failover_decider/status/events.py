@@ -2,7 +2,7 @@
 
 An incident opens when a group does not serve and nobody wanted that. It keeps its key, the id of
 the event that began it, until the group has served for a while or an operator stops it, also across
-a change of leader.
+a change of leader. Once the group has served, a lost host or an orderly move is another matter.
 """
 
 from collections.abc import Iterator
@@ -44,7 +44,16 @@ def publications(
     match summary:
         case GroupSummary():
             since = _since(summary, last, now)
-            open_, event = _incident(summary, incident, _began(summary, last, now), fresh, since)
+            began = _began(summary, last, now)
+            if (
+                isinstance(incident, OpenIncident)
+                and isinstance(last, GroupState)
+                and last.state == "active" != summary.state
+            ):
+                incident = _interrupted(summary, incident, last, began)
+                if isinstance(incident, IncidentResolved):
+                    yield Publication(incident, None, f"incident/{summary.group}")
+            open_, event = _incident(summary, incident, began, fresh, since)
             if event is not None:
                 yield Publication(event, summary.after, f"incident/{summary.group}")
             state: EventData = GroupState(
@@ -120,16 +129,29 @@ def _incident(
         return None, None
     if summary.state != "stopped" and not summary.steady:
         return last.key, None  # on its way, or nobody knows, or it may end again at once
-    resolved = IncidentResolved(
-        group=summary.group,
+    return None, _resolved(last, summary, since)
+
+
+def _interrupted(
+    summary: GroupSummary, incident: OpenIncident, last: GroupState, began: str
+) -> OpenIncident | IncidentResolved:
+    """The incident of a group that has served, but not for long enough to end it."""
+    if not summary.unwanted or summary.silent_for:
+        return _resolved(incident, last, last.since)
+    served = round(incident.served + wall_seconds(last.since, began), 3)
+    return msgspec.structs.replace(incident, state="active", served=served)
+
+
+def _resolved(last: OpenIncident, end: GroupSummary | GroupState, until: str) -> IncidentResolved:
+    return IncidentResolved(
+        group=end.group,
         key=last.key,
         since=last.since,
-        state=summary.state,
-        node=summary.node,
-        lasted=round(wall_seconds(last.since, since), 3),
+        state=end.state,
+        node=end.node,
+        lasted=round(max(0.0, wall_seconds(last.since, until) - last.served), 3),
         cause=last.cause,
     )
-    return None, resolved
 
 
 def _goes_wrong(
@@ -155,6 +177,7 @@ def _goes_wrong(
         reason=summary.reason[:1000],
         command=summary.command,
         cause=cause,
+        served=last.served if last else 0.0,
     )
 
 

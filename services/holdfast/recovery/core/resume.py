@@ -1,7 +1,10 @@
 """Resuming a group from the journal: adopt its resources, continue its job, or stop them."""
 
+from holdfast.events import Health, Layer
 from holdfast.events.hands import ResourceStarted
+from holdfast.events.health import HealthSignal
 from holdfast.kinds.adoptable import unmanaged
+from holdfast.probes import ProbeName
 from holdfast.recovery.core import arrivals, jobs, results
 from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.core.plan import GroupPlan
@@ -44,11 +47,28 @@ def resume(step: Step, resumed: Resumed) -> None:
         step.set_resource(name, state="unknown")
     if not same_boot:
         step.set_order(not_after=0.0)
+        if state.event and state.work is None:
+            _begin_incident(step)
         _confirm(step, results.NEW_BOOT)
     elif resumed.adopt:
         _adopt(step, resumed, unseen)
     elif state.work is not None or not step.state.all_stopped():
         _confirm(step, LEASE_PASSED)
+
+
+def _begin_incident(step: Step) -> None:
+    """The clean-up after a boot is no part of the last incident, which may be months old."""
+    signal = HealthSignal(
+        layer=Layer.APPLICATION,
+        node=step.plan.node,
+        observer=step.plan.node,
+        probe=ProbeName.RESOURCE,
+        state=Health.OK,
+        previous=Health.UNKNOWN,
+        reason=results.NEW_BOOT,
+    )
+    event = step.emit(signal, incident=None, cause=None)
+    step.set(incident=event, event=event)
 
 
 def _carried_over(known: ResourceState, *, same_boot: bool) -> ResourceState:

@@ -25,6 +25,8 @@ SETTLE_TIMEOUT = 60.0
 ACT_TIMEOUT = 45.0
 COMMAND_TIMEOUT = 45.0
 POLL = 0.2
+OUTAGES_DIFFER = 1.5
+"""Seconds: checks pass a little after the ledger answers, and the client has its own time-outs."""
 WRITES_BEFORE = 20
 """Entries that must be acknowledged before and after each failure."""
 MOST_RESENT = 16 * 1024 * 1024
@@ -97,6 +99,8 @@ class Story:
         self._worst = worst
         self._watcher, self._observer = Watcher(), Observer()
         self.outcome = Outcome()
+        self._outages: dict[str, float] = {}
+        """By incident, the seconds for which the client got no answer."""
 
     async def play(self) -> Outcome:
         """The whole story. Raises DemoFailed as soon as a promised event does not come."""
@@ -181,6 +185,7 @@ class Story:
             f"on {fields(recovered)['node']}, {took:.2f} s by its clock, {seen:.2f} s by ours",
             fields(recovered)["node"] == "alpha",
         )
+        self._outages[recovered.correlationid] = phase["longest_outage"]
         self.outcome.incidents.append(("the ledger was killed", recovered.correlationid))
 
     async def _kill_the_host(self) -> None:
@@ -205,6 +210,7 @@ class Story:
             f"on {fields(moved)['node']}; longest outage {phase['longest_outage']:.2f} s",
             True,
         )
+        self._outages[moved.correlationid] = phase["longest_outage"]
         self.outcome.incidents.append(("the host alpha was lost", moved.correlationid))
 
     async def _host_returns(self) -> None:
@@ -279,6 +285,7 @@ class Story:
             f"{verdict.get('duplicated')} twice",
             bool(report["ok"]),
         )
+        await self._compare_outages()
         for title, incident in self.outcome.incidents:
             code, text = await run(
                 self._stage.holdfast("why", incident, "--width", str(self._width)),
@@ -287,6 +294,20 @@ class Story:
             self.outcome.explanations.append(f"{title}\n{text}")
             self._promise(f"`holdfast why` explains: {title}", f"exit code {code}", code == 0)
         await self._audit()
+
+    async def _compare_outages(self) -> None:
+        pairs = []
+        for incident, seen in self._outages.items():
+            end = is_event("incident_resolved", key=incident)
+            told = await self._watcher.wait_for(
+                "the end of an incident", end, since=0, timeout=ACT_TIMEOUT
+            )
+            pairs.append((fields(told)["lasted"], seen))
+        self._promise(
+            "the recorded outages are those that the client saw",
+            "; ".join(f"{told:.2f} s recorded, {seen:.2f} s seen" for told, seen in pairs),
+            all(abs(told - seen) <= OUTAGES_DIFFER + seen / 4 for told, seen in pairs),
+        )
 
     async def _audit(self) -> None:
         """The record is complete once alpha has published what it could not say before."""
