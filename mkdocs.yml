@@ -60,6 +60,7 @@ nav:
       - Storage:
           - Choose a driver: docs/storage.md
           - Replicated volumes: docs/volumes.md
+          - Resyncs: docs/resync.md
           - Verify and repair: docs/verify.md
           - DRBD: docs/drbd.md
           - SAN: docs/shared-storage.md

@@ -5,7 +5,7 @@ published and never change. Fields that carry one stay `str`, so that a reader a
 a later version and of other kinds. docs/probes.md is generated from this file.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import lru_cache
 from typing import Self
@@ -27,6 +27,8 @@ class Effect:
     """Why a state that fails `status` is not notified."""
     notified_after: float = 15.0
     """Seconds for which the state must last before people hear of it."""
+    failed_after: float | None = None
+    """The same for `failed`, if that is sooner."""
     critical: tuple[str, ...] = ()
     explanatory: bool = False
     """The probe looks for causes in a machine or a guest, and not whether a service works."""
@@ -38,6 +40,7 @@ class Effect:
 _RESOURCE = Effect(name="resource", notified=("degraded", "unknown"),
     stops_rollout=_BAD,  # a check that cannot tell may need a key of the next version
     exemption="the restart is notified, or the diagnosis that withholds it")
+_FILESYSTEM = replace(_RESOURCE, name="filesystem", stops_rollout=_FAILED)
 _FAULT = Effect(name="fault")
 _STEP = Effect(name="step", notified=(),
     exemption="an event of its own is notified, such as `node_suspected` or `volume_member_lost`")
@@ -51,7 +54,8 @@ _ADVISORY = Effect(name="advisory", explanatory=True, advisory=True,
 _SPACE = Effect(name="space", explanatory=True, advisory=True,
     fails_status=_FAILED, stops_rollout=_FAILED, notified=_BAD)
 _BUSY = Effect(name="busy", fails_status=(), stops_rollout=(), notified=())
-# A deployment may be meant to cure the next three.
+# A deployment may be meant to cure the next four.
+_LATENT = Effect(name="latent", stops_rollout=(), notified_after=5.0)  # it has lasted already
 _CONFIGURATION = Effect(name="configuration", stops_rollout=())
 _FENCE = Effect(name="fence", stops_rollout=(), notified_after=5.0)
 _EXPIRY = Effect(name="expiry", fails_status=("failed", "unknown"), stops_rollout=())
@@ -61,10 +65,11 @@ _DUPLICATE = Effect(name="duplicate", notified_after=5.0, critical=_FAILED,
     fails_status=_FAILED, stops_rollout=_FAILED, notified=_FAILED)
 _RISK = Effect(name="risk", fails_status=_BAD, stops_rollout=(), notified=_BAD)
 _STANDBY = Effect(name="standby", fails_status=(), stops_rollout=(), notified=_BAD,
-    notified_after=120.0)  # a standby is not ready while its group is set up
+    failed_after=20.0, notified_after=120.0)  # a standby is not ready while its group is set up
 _DIFFERENCE = Effect(name="difference", fails_status=(), stops_rollout=(), notified=_BAD,
     notified_after=3600.0)  # hosts are upgraded and configured one after another
 _REHEARSAL = Effect(name="rehearsal", fails_status=(), stops_rollout=(), notified=_BAD)
+_KEPT = Effect(name="kept", fails_status=(), stops_rollout=(), notified=_BAD, notified_after=5.0)
 # fmt: on
 
 
@@ -128,7 +133,7 @@ class ProbeName(StrEnum):
         "A service address is on its interface, and the interface is up.")
     CONTAINER = ("container", "application", "monitor", _RESOURCE,
         "The resource's containers run, and pass their own health checks.")
-    FILESYSTEM = ("filesystem", "application", "monitor", _RESOURCE,
+    FILESYSTEM = ("filesystem", "application", "monitor", _FILESYSTEM,
         "A file system is mounted, works, and has free space.")
     FOLDERS = ("folders", "application", "monitor", _RESOURCE,
         "Data folders are mounted from their volume.")
@@ -248,14 +253,22 @@ class ProbeName(StrEnum):
         "A majority of the voters grants the node its lease.")
     VOTE = ("vote", "network", "failover_decider", _FAULT,
         "A voter answers the leader.")
-    BUS_STORE = ("bus-store", "storage", "failover_decider", _FAULT,
+    BUS_STORE = ("bus-store", "storage", "failover_decider", _LATENT,
         "A voter's nats-server keeps its replicas of the records and the events.")
+    ROUTES = ("routes", "network", "failover_decider", _LATENT,
+        "A voter reaches the voters that the others reach, also with large packets.")
 
     # Holdfast's own services and files
     HANDS = ("hands", "host_os", "failover_decider", _STEP,
         "The pulses of recovery arrive from a node whose monitor is heard.")
     MONITOR = ("monitor", "host_os", "failover_decider", _FAULT,
         "The pulses of the monitor arrive from a live node.")
+    SERVICE = ("service", "application", "monitor", _LATENT,
+        "The node's recovery and storage_replication run.")
+    FILES = ("files", "application", "monitor failover_decider", _LATENT,
+        "The place has its keys and its Python, and Holdfast's folders take new files.")
+    FENCE_AGENTS = ("fence-agents", "hardware", "failover_decider", _LATENT,
+        "A voter has the fence agents of the other nodes, and their secret files.")
     VOTERS = ("voters", "network", "failover_decider", _FAULT,
         "The place's cluster file names the voters among which the place votes.")
     CLUSTER_FILE = ("cluster-file", "application", "monitor", _CONFIGURATION,
@@ -274,6 +287,10 @@ class ProbeName(StrEnum):
         "An active volume takes writes.")
     REPLICA = ("replica-<member>", "storage", "storage_replication", _STEP,
         "The member's copy of a volume has all writes.")
+    COPY = ("copy", "storage", "storage_replication", _RISK,
+        "The files of the node's copy are there and writable, and its disk has room for all of it.")
+    KEPT_DATA = ("kept-data", "storage", "storage_replication", _KEPT,
+        "The node keeps no data that a resync has replaced.")
     SLOW_COPY = ("slow-copy-<member>", "storage", "storage_replication", _CAUSE,
         "The member's copy of a volume is not much slower than the others.")
     NEW_VOLUME = ("new-volume", "storage", "storage_replication", _FAULT,

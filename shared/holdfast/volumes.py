@@ -93,6 +93,8 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     primary: NodeName | None = None
     """Who was promoted then. Whether it still serves the volume is its group's matter. None: nobody
     yet."""
+    released: bool = False
+    """The primary serves no clients, so another copy may lead a resync in its place."""
     in_sync: Members
     """Has every acknowledged write; the primary of that epoch always is."""
     following: Members = []

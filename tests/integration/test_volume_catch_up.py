@@ -163,3 +163,20 @@ async def test_members_change_although_each_write_of_the_record_takes_two_second
     await alpha.counts("alpha", "beta")
     monkeypatch.undo()
     await asyncio.gather(*on_their_way, return_exceptions=True)
+
+
+async def test_a_stopped_volume_catches_up_without_its_last_primary(
+    nats_cluster, make_bus, tmp_path
+):
+    bus = await make_bus(nats_cluster)
+    await ensure_streams(bus, len(bus.servers))
+    async with hosts(bus, tmp_path, "alpha", "beta", "gamma") as made:
+        alpha, beta, gamma = made.values()
+        await write_without(alpha, gamma)
+        await release(alpha)
+        await until(lambda: beta.record.released, within=WITHIN, what="the release is recorded")
+        await alpha.end()
+        gamma.start()
+        await at_rest(beta, gamma)
+        await gamma.lead(beta.record.epoch + 1)
+        assert not gamma.record.released

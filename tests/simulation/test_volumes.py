@@ -33,7 +33,14 @@ def test_no_crash_breaks_a_promise() -> None:
                  "arrival promoted", "arrival cut", "held write"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
-    for what in ("repair", "repair interrupted", "repair ended", "undo"):
+    for what in (
+        "repair",
+        "repair interrupted",
+        "repair ended",
+        "undo",
+        "no room to keep",
+        "resync before a repair",
+    ):
         assert figures[what] > SEEDS / 100, what
     assert figures["write"] > 30 * SEEDS
 

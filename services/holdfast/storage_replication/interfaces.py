@@ -122,6 +122,9 @@ class Store(Protocol):
         """Gone for good on return, also if it was not there."""
         ...
 
+    def set_aside(self, name: str, prefix: str) -> None:
+        """Rename a file to `prefix` and a number that is not taken; durable on return."""
+
     def room(self) -> int:
         """Bytes that may still be written here without using the disk's reserve."""
         ...

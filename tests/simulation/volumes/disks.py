@@ -293,6 +293,12 @@ class SimStore:
         self.files.pop(name, None)
         self._power.step()
 
+    def set_aside(self, name: str, prefix: str) -> None:
+        self._power.step()
+        number = sum(one.startswith(prefix) for one in self.files) + 1
+        self.files[f"{prefix}{number}"] = self.files.pop(name)
+        self._power.step()
+
     def room(self) -> int:
         return self.free
 

@@ -15,7 +15,7 @@ from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.generation import Generation
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.disk.undo import UndoLog
-from holdfast.storage_replication.engine import handshake, promotion, replica, saved_repairs
+from holdfast.storage_replication.engine import handshake, promotion, replica, resync, saved_repairs
 from holdfast.storage_replication.engine.admission import UnappliedWrites
 from holdfast.storage_replication.engine.counted_members import CountedMembers
 from holdfast.storage_replication.engine.handshake import pack_active
@@ -29,6 +29,7 @@ from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.stream import AT_ONCE, Stream, Watch
 from holdfast.storage_replication.engine.view import View, ViewedFile
 from holdfast.storage_replication.engine.waiting import WaitingExport
+from holdfast.storage_replication.engine.write_gate import WriteGate
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes import machine, views
 from tests.simulation.volumes.disks import SimStore
@@ -474,7 +475,27 @@ def waiting_export_outlasts_a_resync() -> Any:
     )
 
 
+def resync_spreads_known_damage() -> Any:
+    """What a verify found is overwritten as if the member had missed a write."""
+    return patch.object(resync, "spared", lambda _known, _at, _mine, theirs, _block: theirs)
+
+
+def work_by_hand_not_kept() -> Any:
+    """The undo log of a copy that was changed from outside is dropped like any other."""
+    return patch.object(SimStore, "set_aside", lambda self, name, _: self.remove(name))
+
+
+def resync_goes_on_without_room() -> Any:
+    """Without room for the undo log, a copy that was changed from outside does without."""
+    return patch.multiple(
+        WriteGate, refusal=lambda _: "", _lose_fallback=lambda self: self._disk.lose_fallback()
+    )
+
+
 BUGS: tuple[Bug, ...] = (
+    resync_spreads_known_damage,
+    work_by_hand_not_kept,
+    resync_goes_on_without_room,
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
     flush_shares_one_that_began_before_the_write,

@@ -10,6 +10,7 @@ from holdfast.storage_replication.core.differences import merged
 from holdfast.storage_replication.engine import saved_repairs
 from holdfast.storage_replication.engine.ports import Differences, Repaired
 from holdfast.storage_replication.engine.repair import Repair
+from tests.simulation.volumes import only_versions
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import rotten
 from tests.simulation.volumes.machine import GEOMETRY, Machine
@@ -32,18 +33,21 @@ def play(world: World, random: Random) -> None:
     before = {machine.name: bytes(machine.data.memory) for machine in world.members}
     writes = [len(sector.writes) for sector in world.history.sectors]
 
-    def unwritten(data: bytes | bytearray) -> list[bytes]:
+    def unwritten(data: bytes | bytearray) -> list[tuple[int, bytes]]:
         """The blocks of a copy to which no client has sent a write since it rotted."""
         now = [len(sector.writes) for sector in world.history.sectors]
         step = BLOCK // SECTOR
         same = (i for i in range(0, len(now), step) if now[i : i + step] == writes[i : i + step])
-        return [bytes(data[index * SECTOR :][:BLOCK]) for index in same]
+        return [(index * SECTOR, bytes(data[index * SECTOR :][:BLOCK])) for index in same]
 
     ranges = _verify(world)
+    world.differs = bool(ranges)
     sources = [sound, damaged.name, *([""] if len(world.members) > 2 else [])]
     _in_trouble(world, random, home, ranges, random.choice(sources))
     if saved_repairs.latest(home.store) is None:
-        return  # a resync may have spread the rot, as it would without any repair
+        world.count("resync before a repair")
+        only_versions.require(world, [one for data in before.values() for one in unwritten(data)])
+        return
     world.count("repair saved")
     if random.random() < 0.5:
         _in_trouble(world, random, home, None, "")

@@ -6,7 +6,7 @@ from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
 from holdfast.structs import replace
-from tests.simulation.volumes import arrivals, repairs, snapshots, views
+from tests.simulation.volumes import arrivals, only_versions, repairs, snapshots, views
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
@@ -68,6 +68,8 @@ def _play(world: World, seed: int) -> None:
     world.loop.run(TROUBLE)
     world.client.busy = False
     settle(world)
+    stores = [one.store for one in world.members if world.sound]  # others were given up, or failed
+    only_versions.require(world, [one[1:] for one in world.by_hand if one[0] in stores])
 
 
 def _trouble(world: World, random: Random) -> None:

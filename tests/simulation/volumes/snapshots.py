@@ -6,9 +6,10 @@ from random import Random
 from msgspec.structs import replace
 
 from holdfast.storage_replication.disk import generation
-from tests.simulation.volumes.disks import SimFile
+from tests.simulation.volumes.disks import SECTOR, SimFile
+from tests.simulation.volumes.history import rotten
 from tests.simulation.volumes.machine import GEOMETRY, Machine
-from tests.simulation.volumes.world import World
+from tests.simulation.volumes.world import SIZE, World
 
 REMEMBER_EVERY = 0.2
 
@@ -73,6 +74,7 @@ def plan(world: World, random: Random, trouble: float) -> None:
             world.count("host restored" if whole else "data restored")
             world.note(f"{machine.name} is restored, whole: {whole}")
             restore(machine, snapshot, whole=whole)
+            _use_by_hand(world, machine, random)
         else:
             world.loop.at(0.05, lambda: attempt(snapshot))
 
@@ -81,6 +83,19 @@ def plan(world: World, random: Random, trouble: float) -> None:
         world.loop.at(random.uniform(0.3, 1.5), lambda: attempt(snapshot))
 
     world.loop.at(random.uniform(0.2, trouble / 2), begin)
+
+
+def _use_by_hand(world: World, machine: Machine, random: Random) -> None:
+    """Sometimes there is no room to keep that work, until a person makes some."""
+    size, store = GEOMETRY.block, machine.store
+    for at in random.sample(range(0, SIZE, size), 5):
+        for sector in range(at, at + size, SECTOR):
+            machine.data.rot(sector, rotten(bytes(machine.data.memory[sector:][:SECTOR])))
+        world.by_hand.append((store, at, bytes(machine.data.memory[at : at + size])))
+    if random.random() < 0.3:
+        world.count("no room to keep")
+        store.free = 0
+        world.loop.at(2.5, lambda: setattr(store, "free", 1 << 30))
 
 
 def _survivable(world: World, machine: Machine) -> bool:

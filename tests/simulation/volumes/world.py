@@ -66,6 +66,10 @@ class World:
         self.calm = False
         self.sound = True
         """No disk has failed, or has a bad sector: nothing may differ."""
+        self.differs = False
+        """The record has the mark of a verify."""
+        self.by_hand: list[tuple[object, int, bytes]] = []
+        """Blocks that somebody wrote to a copy directly: its store, the offset, the content."""
         self.reports: list[Event] = []
         self.moving = False
         self.undone: set[int] = set()
@@ -163,7 +167,11 @@ class World:
             self.count("memory lost")
         others = {
             name: Other(
-                record.counts(name), self.asynchronous, name in record.before, one.generation
+                record.counts(name),
+                self.asynchronous,
+                name in record.before,
+                one.generation,
+                self.differs,
             )
             for name, one in record.members.items()
             if name != machine.name

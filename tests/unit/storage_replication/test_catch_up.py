@@ -78,3 +78,14 @@ def test_a_copy_that_an_operator_has_chosen_is_left_as_it_is():
 def test_a_resync_lasts_until_the_data_path_has_compared_every_member(phase, left):
     member = MemberState(connected=True, counts=True, asynchronous=False, phase=phase, behind=0)
     assert behind(led(), replace(STATE, resync_only=True, members={"b": member}), AT) == left
+
+
+def test_another_copy_leads_a_resync_only_once_the_primary_has_released_the_volume():
+    record = membership.started(membership.add_member(led(), "a", 1, "c"), "c", "C")
+    assert behind(record, OF_B, AT) == []
+    with pytest.raises(transitions.ChangeRefused):
+        transitions.require_released(record, 2)
+    released = transitions.release(record, "a", 1)
+    transitions.require_released(released, 2)
+    assert behind(released, OF_B, AT) == ["c"]
+    assert behind(released, replace(STATE, member="c"), AT) == []

@@ -145,9 +145,12 @@ def test_an_old_primary_gets_back_what_a_follower_lacked_that_was_promoted() -> 
         volume.run(0.5)
     volume.run(1.0)
     assert volume.following
+    world.machines["a"].member = False  # so that it stays off
     world.machines["a"].die(True)
     world.decider.move(0.1)
-    world.cuts.clear()
+    volume.run(2.0)
+    world.machines["a"].member = True
+    world.machines["a"].start()
     settle(world)
     assert world.service.record.primary == "b"
     assert volume.lacking() == 0

@@ -20,7 +20,7 @@ from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import group_entity, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
-from holdfast.local import machine, ticks
+from holdfast.local import lease_socket, machine, ticks
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
@@ -227,9 +227,12 @@ class Reporter:
         Volumes of this node answer nobody without it. Nothing to do while there are none.
         """
         subject = subjects.command(self._rt.place, "storage_replication")
+        folders = self._rt.home.state / "storage_replication"
         while True:
-            volumes = copied(self._rt.cluster).values()
-            if not any(self._rt.place in volume.members for volume in volumes):
+            here = [
+                n for n, one in copied(self._rt.cluster).items() if self._rt.place in one.members
+            ]
+            if not here:
                 await asyncio.sleep(ticks.until(POLL_INTERVAL))
                 continue
             lease = NodeLease(
@@ -238,6 +241,8 @@ class Reporter:
                 since=self._lease.tenure.since,
                 valid_until=self._lease.published_until,
             )
+            for name in here:
+                lease_socket.send(folders / name, lease.since, lease.valid_until)
             with contextlib.suppress(BusError):
                 await self._rt.bus.publish(subject, lease)
             await asyncio.sleep(self._rt.timing.renew_every)

@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import itertools
 import os
 import threading
 import weakref
@@ -124,6 +125,13 @@ class FolderStore:
             self._lengths.pop(name, None)
             self._remove(self._folder / name)
             self._removed.add(name)
+
+    def set_aside(self, name: str, prefix: str) -> None:
+        """Rename a file to `prefix` and a number that is not taken; durable on return."""
+        numbered = (self._folder / f"{prefix}{number}" for number in itertools.count(1))
+        self._lengths.pop(name, None)
+        (self._folder / name).rename(next(one for one in numbered if not os.path.lexists(one)))
+        sync_folder(self._folder)
 
     def _remove(self, path: Path) -> None:
         try:

@@ -25,9 +25,10 @@ from holdfast.storage_replication.engine.ports import (
     VerifyCut,
 )
 
-VERSION = 3
+VERSION = 4
 """Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`. 2: it takes
-`Promote.private_socket`. 3: it takes `Receive`, `Discard` and `Promote.arrival`."""
+`Promote.private_socket`. 3: it takes `Receive`, `Discard` and `Promote.arrival`. 4: it keeps what
+a resync cannot explain."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True, tag_field="type"):
@@ -56,6 +57,8 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     """The record that was replaced counted on it, and on this node."""
     generation: int = 0
     """The `State.generation` that the record remembers of that copy."""
+    differs: bool = False
+    """The record has a verify's mark on that copy or on this one."""
 
 
 class Bounds(msgspec.Struct, frozen=True, kw_only=True):
@@ -208,6 +211,8 @@ class Lease(Message, frozen=True, kw_only=True, tag="lease"):
 
     epoch: int
     valid_until: float
+    since: float = 0.0
+    """`NodeLease.since`. While the service is away, recovery may renew that very lease."""
 
 
 class Admit(Message, frozen=True, kw_only=True, tag="admit"):

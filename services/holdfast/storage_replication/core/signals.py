@@ -88,8 +88,8 @@ class Signals:
         entity = volume_entity(volume)
         return next((s for s in self.failing if (s.entity, s.probe) == (entity, probe)), None)
 
-    def forget(self, volume: str, keep: str = "") -> "Signals":
-        """It is not active any more: its health, but for one probe's, is not our business."""
+    def forget(self, volume: str, keep: tuple[str, ...] = ()) -> "Signals":
+        """It is not active any more: its health, but for these probes', is not our business."""
         entity = volume_entity(volume)
-        failing = tuple(s for s in self.failing if s.entity != entity or s.probe == keep)
+        failing = tuple(s for s in self.failing if s.entity != entity or s.probe in keep)
         return replace(self, failing=failing)

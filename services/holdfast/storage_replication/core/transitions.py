@@ -144,6 +144,22 @@ def complete(record: VolumeRecord, node: str, epoch: int, members: list[str]) ->
     )
 
 
+def release(record: VolumeRecord, node: str, epoch: int) -> VolumeRecord:
+    """The primary serves no clients any more. Raises ChangeRefused."""
+    require_primary(record, node, epoch)
+    return replace(record, released=True)
+
+
+def require_released(record: VolumeRecord, epoch: int) -> None:
+    """Raises ChangeRefused if a promotion at `epoch` could depose a primary that has clients."""
+    if record.epoch < epoch and not record.released:
+        raise ChangeRefused(
+            f"{record.primary} may serve it",
+            place=f"volume {record.volume}",
+            cure="the copies catch up when its group runs",
+        )
+
+
 def go_on(record: VolumeRecord, node: str) -> None:
     """The primary's disk failed at this very epoch, and it would go on. Raises ChangeRefused."""
     others = ", ".join(name for name in record.trusted_by(node) if name != node)

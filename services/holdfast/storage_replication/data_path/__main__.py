@@ -32,7 +32,8 @@ def main() -> int:
                 return runner.run(member.serve(settings))
             return runner.run(standalone.serve(settings))
     except HoldfastError as error:
-        sys.stderr.write(f"data_path: {error}\n")
+        # One line, since the service reports the last one.
+        sys.stderr.write(f"data_path: {error.place}: {error.problem}; cure: {error.cure}\n")
         return 2
 
 

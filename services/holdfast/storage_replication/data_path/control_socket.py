@@ -106,6 +106,11 @@ class ControlSocket:
         self._server: asyncio.Server
         self._path: Path
 
+    @property
+    def connected(self) -> bool:
+        """Whether there is a service."""
+        return self._service is not None
+
     async def listen(self, path: Path) -> None:
         """Only this user may connect. Raises CannotListen."""
         self._path = path

@@ -9,6 +9,7 @@ import sys
 from typing import Any
 
 from holdfast import clock
+from holdfast.local import lease_socket
 from holdfast.local.boot import boot_id
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.rawfile import RawFile
@@ -25,6 +26,7 @@ from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
 from holdfast.storage_replication.data_path.views import Views
 from holdfast.storage_replication.engine.ports import FallbackLost
+from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
 
 STATE_EVERY = 1.0
@@ -84,6 +86,10 @@ class Member:
         self._timer: asyncio.TimerHandle | None = None
         self.control: ControlSocket
         self.listener = LinkListener(node)
+        assert settings.member is not None
+        self._renewals = lease_socket.Listener(settings.member.folder)
+        self._lease = control.Lease(epoch=0, valid_until=0.0)
+        """The last one that the service has sent."""
 
     @classmethod
     async def open(cls, settings: Settings) -> "Member":
@@ -108,11 +114,25 @@ class Member:
     def tick(self) -> None:
         """What time brings, and the service is to know."""
         self._timer = asyncio.get_running_loop().call_later(TICK, self.tick)
+        self._renew_without_service()
         self._node.tick()
         self._views.tick()
         changed = self._node.changed or self._node.disk.superblock is not self._superblock
         if self._listen() or changed or clock.monotonic() - self._state_sent_at >= STATE_EVERY:
             self._send_state()
+
+    def _renew_without_service(self) -> None:
+        """Only without a gap: after one, the service must ask the record first."""
+        role, lease = self._node.role, self._lease
+        vouched = lease.since and lease.epoch == self._node.disk.superblock.epoch
+        if self.control.connected or not vouched or not isinstance(role, Primary):
+            self._renewals.close()
+        elif (
+            clock.monotonic()
+            < role.replies.valid_until
+            < (until := self._renewals.read(lease.since))
+        ):
+            role.renew(until)
 
     def _listen(self) -> bool:
         """Whether the primary has fallen silent since the last tick, or is no longer so."""
@@ -133,6 +153,7 @@ class Member:
         self.listener.close()
         self._node.leave()
         self.control.close()
+        self._renewals.close()
         error = -1
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LAST_FLUSH):
@@ -145,6 +166,8 @@ class Member:
         return 0
 
     def _receive(self, service: Service, message: control.FromService) -> None:
+        if isinstance(message, control.Lease):
+            self._lease = message
         if isinstance(message, control.ViewOrder):
             self._views.receive(service, message)
         elif not isinstance(message, control.Admit):

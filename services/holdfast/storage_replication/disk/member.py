@@ -13,7 +13,7 @@ from holdfast.storage_replication.disk.bitmap import PAGE, Bitmap, pages_for
 from holdfast.storage_replication.disk.generation import Generation
 from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry, Superblock
 from holdfast.storage_replication.disk.undo import UndoLog
-from holdfast.storage_replication.interfaces import DataFile, Done, Store
+from holdfast.storage_replication.interfaces import BlockFile, DataFile, Done, Store
 
 ACTIVITY = "activity"
 INSTANCE = "instance"
@@ -75,7 +75,7 @@ class MemberDisk:
         and continues from that generation."""
         if self.generation.number >= remembered:
             return False
-        self.change(stale=True, intact=False)
+        self.change(stale=True, intact=False, keeping=True)
         self.generation.advance(remembered, lambda: None)
         return True
 
@@ -128,17 +128,29 @@ class MemberDisk:
         self.generation.save(generation_saved)
 
     def begin_undo(self) -> None:
-        """A resync begins, with an empty undo log."""
+        """A resync begins, or goes on without a fallback, with an empty undo log."""
+        own = self.superblock
         self.drop_undo()
-        self.store.open(undo_log.NAME, self._undo_limit)
-        self.change(resyncing=True, fallback=True, resyncs=self.superblock.resyncs + 1)
+        self._undo_file()
+        fallback = not (own.resyncing or own.fresh)
+        self.change(resyncing=True, fallback=fallback, resyncs=own.resyncs + 1)
         self.open_undo()
 
     def open_undo(self) -> UndoLog:
         """The undo log of the current resync."""
-        file = self.store.open(undo_log.NAME, self._undo_limit)
-        self.undo = UndoLog(file, self.superblock.resyncs, self.geometry)
+        self.undo = UndoLog(self._undo_file(), self.superblock.resyncs, self.geometry)
         return self.undo
+
+    def _undo_file(self) -> BlockFile:
+        own = self.superblock
+        least = undo_log.whole_size(self.geometry, own.size) if own.keeping else 0
+        return self.store.open(undo_log.NAME, max(least, self._undo_limit))
+
+    def end_resync(self, **fields: Any) -> None:
+        """The copy counts as it is. `fields` of the superblock change with that."""
+        self.change(resyncing=False, fallback=False, fresh=False, **fields)
+        self.drop_undo()
+        self.change(keeping=False)
 
     def lose_fallback(self) -> None:
         """There is nothing whole to go back to, durably; the resync goes on. Raises OSError."""
@@ -147,9 +159,13 @@ class MemberDisk:
         self.change(fallback=False)
 
     def drop_undo(self) -> None:
-        """There is nothing to go back to any more."""
+        """There is nothing to go back to any more. A log that must be kept gets another name."""
         self.undo = None
-        self.store.remove(undo_log.NAME)
+        file = self.store.open(undo_log.NAME, 0) if self.superblock.keeping else None
+        if file is not None and file.size and undo_log.generation_of(file):
+            self.store.set_aside(undo_log.NAME, undo_log.KEPT)
+        else:
+            self.store.remove(undo_log.NAME)
 
     def grow(self, size: int, **fields: Any) -> None:
         """The volume has `size` bytes from now on; the data file has them already, and zeroes
@@ -210,7 +226,7 @@ def create(
     bits.fill(False)
     # Not waited for: a page that does not arrive counts as all active.
     bits.save(lambda _error: None)
-    new = Superblock(uuid=uuid, member=member, size=size, geometry=geometry)
+    new = Superblock(uuid=uuid, member=member, size=size, geometry=geometry, fresh=True)
     superblock.save(store, new)
 
 
@@ -230,6 +246,7 @@ def open_member(
     _require_room(file, found.size, place)
     kept = found.clean or found.boot in ("", boot)
     found = replace(found, boot=boot, clean=False, intact=found.intact and kept)
+    found = replace(found, keeping=found.keeping or found.stale)  # of an earlier version
     # Also if nothing changed: what we read may have been written, but not synced, by a process
     # that died.
     superblock.save(store, found)
@@ -237,9 +254,9 @@ def open_member(
     if not found.sampled:
         disk.generation.discard_samples()
     elif not disk.generation.matches():
-        disk.change(stale=True, intact=False)
+        disk.change(stale=True, intact=False, keeping=True, fallback=False)
         disk.generation.discard_samples()
-    if not (found.resyncing and found.fallback):
+    if not (found.resyncing and disk.superblock.fallback):
         disk.drop_undo()
     elif not store.open(undo_log.NAME, 0).size or disk.open_undo().rotten:
         disk.lose_fallback()

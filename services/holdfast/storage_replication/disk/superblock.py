@@ -65,6 +65,12 @@ class Superblock(msgspec.Struct, frozen=True, kw_only=True):
     been compared with a primary."""
     stale: bool = False
     """The copy has gone back in time: any block may differ, until all have been compared."""
+    keeping: bool = False
+    """The copy may hold the only version of some data, so its next undo log is kept (V10)."""
+    loss_epoch: int = 0
+    """Of the last promotion that is known to have given up acknowledged writes."""
+    fresh: bool = False
+    """The copy has never been in sync, so it has no state to go back to."""
     sampled: bool = False
     """The samples of `generation` describe the data. A version that writes without withdrawing
     them drops this field."""

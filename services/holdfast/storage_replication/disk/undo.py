@@ -11,6 +11,8 @@ from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.interfaces import BlockFile, Done
 
 NAME = "undo"
+KEPT = "kept."
+"""How the names of the logs begin that outlast their resync."""
 _HEADER = struct.Struct("!4sIQIQI")  # magic, generation, chunk, length, durable, checksum
 _SECTOR = 512
 _MAGIC = b"HFU2"
@@ -26,6 +28,16 @@ _END = (1 << 64) - 1
 Record = tuple[int, bytes | int, int]
 """Chunk; its old content, or how many chunks from there on held zeroes; and how many records before
 it were durable when it was written."""
+
+
+def whole_size(geometry: Geometry, size: int) -> int:
+    """The bytes of a log that can take all of a volume."""
+    return (geometry.chunks(size) + 1) * (_SECTOR + geometry.chunk)
+
+
+def generation_of(file: BlockFile) -> int:
+    """The resync that wrote a log. Raises OSError."""
+    return int(_HEADER.unpack(file.pread(0, _HEADER.size))[1])
 
 
 class Chunks(Set[int]):

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.disk.undo import NAME as UNDO
 from holdfast.storage_replication.disk.undo import Chunks
 from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.engine.ports import Event, FallbackLost
@@ -127,7 +128,8 @@ class GoingBack:
         try:
             if not error:
                 disk.change(resyncing=False, fallback=False)
-                disk.drop_undo()
+                disk.store.remove(UNDO)  # nothing of it needs to be kept any more
+                disk.undo = None
         except OSError as failed:
             error = failed.errno or errno.EIO
         if error:

@@ -48,6 +48,8 @@ class Kind(IntEnum):
 
 
 IN_PLACE = 1
+KEEP = 2
+"""Of BEGIN: keep the undo log afterwards. Only for a replica of version 2."""
 VERIFY = 1
 PUNCH = 1
 SOLE_ANSWER = 1
@@ -58,7 +60,7 @@ of payload if that is not all of it. As FAST, only for a replica of version 1.""
 FAST = 4
 """Of HASH: the checksums are XXH3."""
 _FLAGS = {
-    Kind.BEGIN: IN_PLACE,
+    Kind.BEGIN: IN_PLACE | KEEP,
     Kind.HASH: VERIFY | HOLE | FAST,
     Kind.HASHES: VERIFY | HOLE | FAST,
     Kind.ZERO: PUNCH,

@@ -8,13 +8,14 @@ from typing import Annotated, TypeVar
 import msgspec
 
 from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine import disputed
 from holdfast.storage_replication.engine.frames import Kind, encode
 from holdfast.storage_replication.engine.peer import Peer
 from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.interfaces import Link
 
 PROTOCOL = 1
-VERSION = 1
+VERSION = 2
 """Of what a replica understands beyond that: see `frames.Kind`."""
 Name = Annotated[str, msgspec.Meta(max_length=255)]
 Size = Annotated[int, msgspec.Meta(le=(1 << 63) - 1)]
@@ -45,6 +46,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
     """Which copy that is; empty: not known."""
     generation: Size = 0
     """That this copy has had."""
+    loss_epoch: Size = 0
+    """As in the superblock."""
 
 
 class Welcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,6 +66,10 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     """It has gone back in time. `active` then has all bits, which earlier versions heed, too."""
     resumed: bool = False
     """It has followed this epoch before, and has neither restarted nor gone back since."""
+    keeping: bool = False
+    """The replica keeps what is overwritten, so it cannot be compared in place."""
+    disputed: bytes = b""
+    """What the replica found when it was the primary and verified this node."""
 
 
 class Refusal(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,6 +98,7 @@ def hello(stream: Stream, peer: Peer) -> None:
         size=own.size,
         instance=peer.instance,
         generation=peer.generation,
+        loss_epoch=own.loss_epoch,
     )
     stream.send(peer, Kind.HELLO, payload=msgspec.msgpack.encode(message))
 
@@ -115,6 +123,9 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     if not (message.resumed and peer.seen):
         _mark(stream, peer, active)
     peer.version, peer.generation = message.version, max(peer.generation, message.generation)
+    if peer.differs:
+        own = disputed.read(stream.disk.store, peer.name)
+        peer.disputed = disputed.union(own, message.disputed)
     peer.size, peer.sole_answer = peer.greeted, message.sole_answer
     return message
 
@@ -214,4 +225,12 @@ def accept(disk: MemberDisk, epoch: int, message: Hello) -> None:
     Its size counts: if ours is larger, a primary died while it grew, or a loss was accepted, and
     nobody was told of anything there. Then we grow with it when it does.
     """
-    disk.shrink(message.size, epoch=epoch, primary=message.primary)
+    own = disk.superblock
+    given_up = own.epoch < message.loss_epoch and not own.fresh
+    disk.shrink(
+        message.size,
+        epoch=epoch,
+        primary=message.primary,
+        keeping=own.keeping or given_up,
+        loss_epoch=max(own.loss_epoch, message.loss_epoch),
+    )

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from holdfast.storage_replication.engine import comparison, handshake
 from holdfast.storage_replication.engine.counted_members import CountedMembers
-from holdfast.storage_replication.engine.frames import IN_PLACE, Kind
+from holdfast.storage_replication.engine.frames import IN_PLACE, KEEP, Kind
 from holdfast.storage_replication.engine.peer import FED, Backlog, Peer, Phase
 from holdfast.storage_replication.engine.ports import (
     MemberJoined,
@@ -93,6 +93,7 @@ class Membership:
         in_place = peer.lag is None and (welcome.intact or not peer.seen)
         differing = peer.dirty.total() * self._stream.disk.geometry.chunk
         in_place = in_place and not welcome.stale and differing <= self._settings.in_place
+        in_place = in_place and not (welcome.keeping or (peer.must_keep and differing))
         if peer.counts and not in_place:
             peer.phase = Phase.WAITING
             if peer.asked is not False:
@@ -113,7 +114,9 @@ class Membership:
             peer.dirty, disk.file, disk.geometry, disk.superblock.size, comparison.seed(disk, peer)
         )
         peer.backlog = None if in_place else Backlog(self._settings.window)
-        self._stream.send(peer, Kind.BEGIN, flags=IN_PLACE if in_place else 0)
+        peer.resync.disputed = peer.disputed
+        flags = IN_PLACE if in_place else KEEP if peer.must_keep else 0
+        self._stream.send(peer, Kind.BEGIN, flags=flags)
         self._ports.report(ResyncStarted(peer.name, peer.resync.progress.total, in_place))
         self.recount()
         self.pump(peer)

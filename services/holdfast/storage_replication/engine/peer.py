@@ -206,6 +206,10 @@ class Peer:
     backlog: Backlog | None = None
     """Of one in a resync that is not waited for."""
     verify: Verify | None = None
+    differs: bool = False
+    """A verify has found differences between this member and the primary."""
+    disputed: frozenset[bytes] = frozenset()
+    """Their fingerprints at the last WELCOME; empty: not known."""
     hindered: bool = False
     """A part of it cannot be compared, because the primary cannot read its own."""
     refusal: str = field(default="")
@@ -221,6 +225,11 @@ class Peer:
         """The link is gone."""
         while self.fetches:
             self.fetches.popleft()[2](errno.ENOTCONN, b"")
+
+    @property
+    def must_keep(self) -> bool:
+        """Whether a resync could overwrite differences that it cannot tell from missed writes."""
+        return self.differs and not self.disputed and self.version >= 2
 
     @property
     def caught_up(self) -> bool:

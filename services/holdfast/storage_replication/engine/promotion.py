@@ -26,6 +26,8 @@ class Other(NamedTuple):
     they differ only where one of their activity logs says so (V5)."""
     generation: int = 0
     """That the record remembers of it."""
+    differs: bool = False
+    """The record has a verify's mark on that member or on this node."""
 
 
 class Promotion(NamedTuple):
@@ -49,16 +51,14 @@ def promote(disk: MemberDisk, ports: Ports, settings: Settings, order: Promotion
     complete = order.counted or bool(order.kept_from)
     # Once it has led at this epoch, its dirty maps tell more than its activity log.
     first = own.epoch < order.epoch
-    disk.change(
+    disk.end_resync(
         epoch=order.epoch,
         primary=own.member,
-        resyncing=False,
-        fallback=False,
+        loss_epoch=own.loss_epoch if order.counted else order.epoch,
         intact=True,
         stale=False,
         maps={m: e for m, e in own.maps.items() if e == order.kept_from and m in order.others},
     )
-    disk.drop_undo()
     disk.activity.limit = settings.hot_extents
     # What was active is marked in every dirty map below, so it may be cleaned as if written now.
     disk.activity.settle(0)
@@ -82,7 +82,7 @@ def add_peer(
     if not known:
         dirty.fill(not same)
     lag = Lag(settings.max_lag_bytes, settings.max_lag_seconds) if other.asynchronous else None
-    peer = Peer(name, dirty, other.counts, lag, generation=other.generation)
+    peer = Peer(name, dirty, other.counts, lag, generation=other.generation, differs=other.differs)
     primary.stream.peers[name] = peer
     mark_active(primary.stream, peer)
     if lag is not None and peer.counts and (differing := dirty.total()):

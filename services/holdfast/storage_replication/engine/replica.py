@@ -12,12 +12,13 @@ from functools import partial
 import msgspec
 
 from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine import growth, handshake
+from holdfast.storage_replication.engine import disputed, growth, handshake
 from holdfast.storage_replication.engine.digests import digests, read_digests, seed_of
 from holdfast.storage_replication.engine.frames import (
     FAST,
     HOLE,
     IN_PLACE,
+    KEEP,
     PUNCH,
     SOLE_ANSWER,
     VERIFY,
@@ -59,7 +60,7 @@ class Replica:
         """How many have arrived."""
         self._holds = 0
         self._settled = False
-        self._gate = WriteGate(disk, report, self._opened)
+        self._gate = WriteGate(disk, report, self._opened, self._refuse)
         self._applied = self._acknowledged = 0
         self._flushing = 0
         """The number of the last FLUSH that was begun."""
@@ -181,7 +182,7 @@ class Replica:
         if hello is None or link is None or self.disk.failed:
             return
         try:
-            reason = growth.grow(self.disk, hello.size, self._enlarge)
+            reason = self._gate.refusal() or growth.grow(self.disk, hello.size, self._enlarge)
         except OSError as error:
             self.disk.fail(error.errno or 5)
             return
@@ -209,8 +210,17 @@ class Replica:
             generation=self.disk.generation.number,
             stale=own.stale,
             resumed=self._resumed == own.epoch,
+            keeping=own.keeping,
+            disputed=disputed.read(self.disk.store, hello.primary),
         )
         self._send(Kind.WELCOME, 0, payload=msgspec.msgpack.encode(welcome))
+
+    def _refuse(self, reason: str) -> None:
+        """In the middle of a resync. The primary closes the link, and tries again later."""
+        link, self._link = self._link, None
+        self._drop()
+        if link is not None:
+            handshake.refuse(link, self.disk, None, reason)
 
     def _drop(self) -> None:
         self._gate.reset()
@@ -294,6 +304,8 @@ class Replica:
                 self.disk.generation.advance(frame.offset, partial(self._advanced, self._link))
             case Kind.BEGIN:
                 self._begun, self._resumed = True, frame.epoch
+                if frame.flags & KEEP:
+                    self.disk.change(keeping=True)
                 self._gate.begin(bool(frame.flags & IN_PLACE))
             case Kind.SETTLED:
                 self._gate.settled(frame.sequence)

@@ -17,6 +17,7 @@ from typing import NamedTuple
 from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.digests import SIZE, differing, digests
+from holdfast.storage_replication.engine.disputed import spared
 from holdfast.storage_replication.engine.frames import MAX_LENGTH
 from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.interfaces import DataFile
@@ -47,6 +48,8 @@ class Resync:
     ) -> None:
         self._dirty, self._file, self._geometry, self.size = dirty, file, geometry, size
         self._seed = seed
+        self.disputed: frozenset[bytes] = frozenset()
+        """The fingerprints of the blocks that are left as they are."""
         self._cursor = 0
         self._todo: deque[Piece] = deque()
         """Behind the cursor, and not asked for yet."""
@@ -188,7 +191,8 @@ class Resync:
         parts = self._read(offset, piece.length)
         for start, data in parts:
             mine, first = digests(data, block, self._seed), (start - offset) // block * SIZE
-            for at, size in differing(mine, theirs[first : first + len(mine)], block, len(data)):
+            other = spared(self.disputed, start, mine, theirs[first : first + len(mine)], block)
+            for at, size in differing(mine, other, block, len(data)):
                 found.append((start + at, data[at : at + size]))
         self._answered(piece, sum(len(data) for _, data in parts))
         return found

@@ -1,5 +1,8 @@
 """What a primary does now and then: pings, time-outs, the pace of comparisons."""
 
+from contextlib import suppress
+
+from holdfast.storage_replication.engine import disputed
 from holdfast.storage_replication.engine.comparison import seed
 from holdfast.storage_replication.engine.frames import Kind
 from holdfast.storage_replication.engine.membership import Membership
@@ -177,5 +180,8 @@ class Upkeep:
         self._members.pump(peer)
         if peer.verify is not None and peer.verify.done:
             found, peer.verify = peer.verify, None
+            peer.differs, peer.disputed = bool(found.disputed), frozenset()
+            with suppress(OSError):  # without the file, the member keeps what is overwritten
+                disputed.save(self._stream.disk.store, peer.name, found.disputed)
             event = Differences(peer.name, found.ranges, found.unreadable, found.complete)
             self._ports.report(event)

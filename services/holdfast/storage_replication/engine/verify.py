@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.digests import differing, digests
+from holdfast.storage_replication.engine.disputed import MOST, fingerprints
 from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.interfaces import Extent
 
@@ -49,6 +50,8 @@ class Verify:
         """What could not be read here, and so was not compared: as `ranges`."""
         self.complete = True
         """There is no more of either."""
+        self.disputed: list[bytes] = []
+        """The fingerprints of the blocks that differ, until there are too many."""
         self.progress = Progress(size)
         self.budget = 0.0
         """Bytes that may be read. Holes cost none."""
@@ -112,6 +115,8 @@ class Verify:
         del self._open[offset]
         self.progress.did(length)
         if mine != theirs:
+            if len(self.disputed) <= MOST:
+                self.disputed += fingerprints(offset, mine, theirs, self._geometry.block).values()
             for at, size in differing(mine, theirs, self._geometry.block, length):
                 self._note(self.ranges, offset + at, size)
         return True

@@ -1,7 +1,8 @@
 """Holds a replica's writes until what they depend on is durable.
 
 The extents of a write must be active (V5). In a resync, the old content must also be in the undo
-log (V6): from BEGIN, which makes durable the state to go back to, until SETTLED.
+log (V6): from BEGIN, which makes durable the state to go back to, until SETTLED. A copy that may
+hold the only version of some data ends the resync rather than go on without that log (V10).
 """
 
 import contextlib
@@ -31,9 +32,15 @@ class WriteGate:
     """Prepares one batch of writes at a time, and calls `opened` after each."""
 
     def __init__(
-        self, disk: MemberDisk, report: Callable[[Event], None], opened: Callable[[], None]
+        self,
+        disk: MemberDisk,
+        report: Callable[[Event], None],
+        opened: Callable[[], None],
+        refuse: Callable[[str], None],
     ) -> None:
-        self._disk, self._report, self._opened = disk, report, opened
+        self._disk, self._report, self._opened, self._refuse = disk, report, opened, refuse
+        self._needed = 0
+        """Bytes of room for the last batch."""
         self.closed = False
         """All frames wait: the state to go back to is not durable yet."""
         self.preparing = False
@@ -48,12 +55,13 @@ class WriteGate:
 
     def begin(self, in_place: bool) -> None:
         """A comparison begins; unless it is in place, behind an undo log."""
-        disk = self._disk
+        disk, own = self._disk, self._disk.superblock
         if in_place:
             # The record counts on us: a resync that was under way is complete.
-            disk.change(resyncing=False, fallback=False)
-            disk.drop_undo()
-        elif not disk.superblock.resyncing:
+            disk.end_resync()
+        elif own.fresh and not own.keeping:
+            disk.change(resyncing=True)
+        elif not own.resyncing or (own.keeping and disk.undo is None):
             # What we may go back to must itself survive a power loss.
             self.closed = True
             generation = self.generation
@@ -74,8 +82,7 @@ class WriteGate:
 
     def settled(self, seq: int) -> None:
         """We have everything, and the record counts on us. Raises OSError."""
-        self._disk.change(resyncing=False, fallback=False, intact=True, stale=False)
-        self._disk.drop_undo()
+        self._disk.end_resync(intact=True, stale=False)
         self._disk.activity.settle(seq)
 
     def prepare(self, queue: Iterable[tuple[Frame, bytes]]) -> None:
@@ -98,9 +105,13 @@ class WriteGate:
             return
         undo = self._disk.undo
         new = [c for c in chunks if undo is not None and c not in undo.saved]
+        # Twice: the data may be a sparse file on the same disk, and comes first.
+        self._needed = 2 * len(new) * self._disk.geometry.chunk
         try:
             if undo is None or not new:
                 self._open()
+            elif reason := self.refusal():
+                self._refuse(reason)
             elif not self._room_for(undo, len(new)) or (old := _contents(self._disk, new)) is None:
                 self._lose_fallback()
                 self._open()
@@ -109,10 +120,18 @@ class WriteGate:
         except OSError as error:
             self._disk.fail(error.errno or 5)
 
+    def refusal(self) -> str:
+        """Why the resync must wait for a person; else empty. Raises OSError."""
+        own = self._disk.superblock
+        if not own.keeping or self._disk.store.room() >= self._needed:
+            return ""
+        return (
+            f"{own.member} has no room to keep data that only its copy has: free space in its "
+            "state folder, or give that data up with `holdfast volume members remove`, then `add`"
+        )
+
     def _room_for(self, undo: UndoLog, chunks: int) -> bool:
-        """Twice: the data may be a sparse file on the same disk, and comes first."""
-        size = 2 * chunks * self._disk.geometry.chunk
-        return undo.room_for(chunks) and self._disk.store.room() >= size
+        return undo.room_for(chunks) and self._disk.store.room() >= self._needed
 
     def _saved(self, generation: int, undo: UndoLog, error: int) -> None:
         try:
@@ -128,6 +147,8 @@ class WriteGate:
     def _lose_fallback(self) -> None:
         self._disk.lose_fallback()
         self._report(FallbackLost())
+        if self._disk.superblock.keeping:
+            self._refuse("it cannot write its undo log: check the disk of its state folder")
 
     def _open(self) -> None:
         self.preparing = False
@@ -165,7 +186,21 @@ def _contents(disk: MemberDisk, chunks: list[int]) -> dict[int, bytes] | None:
         for chunk in chunks:
             offset, length = chunk * step, min(step, size - chunk * step)
             hole = disk.file.hole(offset, length) == length
-            data = zeroes if hole else bytes(disk.file.pread(offset, length))
+            data = zeroes if hole else _read(disk, offset, length)
             found[chunk] = b"" if data == zeroes else data
         return found
     return None
+
+
+def _read(disk: MemberDisk, offset: int, length: int) -> bytes:
+    """For a log that is kept, a bad sector costs the fallback, but not the blocks beside it."""
+    try:
+        return bytes(disk.file.pread(offset, length))
+    except OSError:
+        if not disk.superblock.keeping:
+            raise
+    block, end = disk.geometry.block, offset + length
+    if length > block:
+        return b"".join(_read(disk, at, min(block, end - at)) for at in range(offset, end, block))
+    disk.change(fallback=False)
+    return bytes(length)

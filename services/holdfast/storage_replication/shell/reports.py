@@ -162,7 +162,8 @@ class Reports:
 
     def forget_members(self, volume: str) -> None:
         """This node is not its primary: others look after its members."""
-        self.signals = self.signals.forget(volume, keep=ProbeName.VOLUME)
+        own = (ProbeName.VOLUME, ProbeName.COPY, ProbeName.KEPT_DATA)
+        self.signals = self.signals.forget(volume, keep=own)
 
     def _record(self, draft: Draft) -> None:
         try:

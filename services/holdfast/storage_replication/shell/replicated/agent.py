@@ -89,7 +89,7 @@ class Agent:
         self._restoring = False
         self._generations = Generations(copy, record_store, self.supervisor, self._lock)
         self._catch_up = CatchUp(
-            copy, record_store, self.supervisor, self.role, self._lock, lambda: self.in_use
+            copy, record_store, self.supervisor, self.role, reports, self._lock, lambda: self.in_use
         )
         self.member_sync = MemberSync(copy, record_store, self.supervisor)
         self.growth = Growth(copy, record_store, self.supervisor, reports)
@@ -147,10 +147,11 @@ class Agent:
         self._lease.renew(lease)
 
     def _pass_on(self) -> None:
-        epoch = self._epoch_store.of(self.volume).mark.epoch
+        known = self._epoch_store.of(self.volume)
+        epoch = known.mark.epoch
         # A data path may not know yet that what it serves was released.
         if self.supervisor.client is not None and self._serves(epoch):
-            lease = Lease(epoch=epoch, valid_until=self._lease.valid_until)
+            lease = Lease(epoch=epoch, valid_until=self._lease.valid_until, since=known.since)
             self.supervisor.client.send(lease)
 
     async def order(self, order: VolumeOrder) -> Acknowledged:

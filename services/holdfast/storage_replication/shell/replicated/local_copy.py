@@ -15,7 +15,8 @@ from holdfast.local import absent
 from holdfast.local.files import replace_durably
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
-from holdfast.storage_replication.disk import backing, superblock
+from holdfast.storage_replication.core import differences
+from holdfast.storage_replication.disk import backing, superblock, undo
 from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord
 
@@ -97,6 +98,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
             asynchronous=self.config.mode == "async",
             before=name in record.before,
             generation=record.members[name].generation,
+            differs=any(differences.known(record, one)[0] for one in (name, self.node)),
         )
 
     def command(self, record: VolumeRecord) -> list[str]:
@@ -170,7 +172,8 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         What it was on stays known: the next member may overwrite that without being told to.
         """
         for name in os.listdir(self.folder) if absent.exists(self.folder) else ():
-            if name not in (LOG, control.SOCKET, backing.NAME):
+            saved = name.startswith((undo.KEPT, "repair."))
+            if not saved and name not in (LOG, control.SOCKET, backing.NAME):
                 (self.folder / name).unlink(missing_ok=True)
 
 

@@ -20,7 +20,7 @@ from holdfast.storage_replication.core.pulse import pulse
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.filesystems import FilesystemGrowth
 from holdfast.storage_replication.shell.record_store import RecordStore
-from holdfast.storage_replication.shell.replicated import removal
+from holdfast.storage_replication.shell.replicated import copy_checks, removal
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.creation import AutoCreation
 from holdfast.storage_replication.shell.replicated.local_copy import (
@@ -171,6 +171,7 @@ class ReplicatedVolumes:
                 spawn(agent.run(), f"volume {name}"),
                 spawn(self._filesystems[name].run(), f"file system of {name}"),
                 spawn(self._verifications[name].run(), f"verifies of {name}"),
+                spawn(copy_checks.run(agent), f"files of {name}"),
             ]
             if (record := self.record_store.record(name)) is not None:
                 agent.recorded(record)

@@ -23,6 +23,7 @@ from holdfast.storage_replication.shell.replicated.client import Client, DataPat
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
 from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
 CONNECT_WITHIN = 0.5
@@ -96,7 +97,9 @@ class Role:
             await self.leave(INTERRUPT_WITHIN)
             state = await self.healthy()
         self._void()
-        record, kept_from = await self._recorded(epoch, state, cause, restore)
+        record, kept_from = await self._recorded(
+            epoch, state, cause, restore, idle=not (serve or restore)
+        )
         await self.connected().order(
             lambda number: Promote(
                 id=number,
@@ -123,9 +126,9 @@ class Role:
         return self._supervisor.client
 
     async def _recorded(
-        self, epoch: int, state: State, cause: Cause | None, restore: str
+        self, epoch: int, state: State, cause: Cause | None, restore: str, *, idle: bool
     ) -> tuple[VolumeRecord, int]:
-        """The record that names this node, and `Promotion.kept_from`."""
+        """The record that names this node, and `Promotion.kept_from`. `idle`: without clients."""
         copy = self._copy
         seen = self._record_store.record(self._volume)
         others = [name for name in (seen.in_sync if seen else []) if name != copy.node]
@@ -140,6 +143,8 @@ class Role:
                 record = restores.choose_copy(record, copy.node, epoch, restore)
             else:
                 transitions.require_restored(record, copy.node)  # the better cure of the two
+            if idle:
+                transitions.require_released(record, epoch)
             if state.resyncing and copy.node not in record.in_sync:
                 raise ChangeRefused(
                     "its resync is not complete: its data is inconsistent",
@@ -156,7 +161,7 @@ class Role:
                 copy.node,
                 epoch,
                 present,
-                copy.max_lag(),
+                "" if idle else copy.max_lag(),
                 asynchronous=asynchronous,
                 intact=state.intact,
                 at=at,
@@ -164,7 +169,7 @@ class Role:
             )
             _require_known(copy, own.record)
             found.append((record, own))
-            return generations.accept(own.record, latest)
+            return generations.accept(replace(own.record, released=idle), latest)
 
         record = await self._record_store.change(self._volume, transition, within=CHANGE_WITHIN)
         # Of several attempts the last one on an earlier epoch was written, with an answer or
