@@ -40,5 +40,7 @@ def _effect(one: Effect) -> str:
     notified = states(one.notified)
     if one.notified:
         notified += f", after {one.notified_after:g} s" + (", as critical" if one.critical else "")
+    if one.failed_after:
+        notified += f"; failed after {one.failed_after:g} s"
     fails, stops = states(one.fails_status), states(one.stops_rollout)
     return row(one.name, fails, stops, notified, one.exemption)

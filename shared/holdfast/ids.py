@@ -1,5 +1,6 @@
 """Identifiers. An event's id is a UUIDv7: ids sort by creation and serve as trace ids."""
 
+import itertools
 import secrets
 import time
 from collections.abc import Callable
@@ -17,6 +18,12 @@ def uuid7() -> str:
     value = value & ~(0xF << 76) | 0x7 << 76
     value = value & ~(0x3 << 62) | 0x2 << 62
     return str(UUID(int=value))
+
+
+def series(first: str) -> Mint:
+    """Gives `first`, and then ids that follow from it and sort after it."""
+    steps = itertools.count()
+    return lambda: str(UUID(int=UUID(first).int + (next(steps) << 44)))
 
 
 def moment(id: str) -> datetime | None:

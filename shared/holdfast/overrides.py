@@ -66,6 +66,8 @@ class Overrides(msgspec.Struct, frozen=True, kw_only=True):
 
     marks: Annotated[list[Mark], Meta(max_length=MAX_MARKS)] = []
     switchovers: Annotated[list[Switchover], Meta(max_length=MAX_SWITCHOVERS)] = []
+    event: EventId | msgspec.UnsetType = msgspec.UNSET
+    """The id of the first event that the write of this value owes."""
 
 
 def utc(seconds: float) -> str:

@@ -120,6 +120,8 @@ class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
     operator moved the group there."""
     last_migration: MigrationEnd | UnsetType = UNSET
     """Kept until a decision that is an operator's, or is no live migration."""
+    event: EventId | UnsetType = UNSET
+    """The id of the first event that the write of this record owes."""
 
     @property
     def migration(self) -> Literal["preparing", "sending", "arrived"] | None:

@@ -26,7 +26,8 @@ _CURE = re.compile(
     r"`\w|[:;,.] (check|start|install|free|see|restore|make|load|remove|replace|create|add)\b", re.I
 )
 _FUNCTIONS = """
-STATE=/var/lib/holdfast BUS=/var/lib/holdfast-bus/jetstream RELEASE=$(realpath /opt/holdfast)
+STATE=/var/lib/holdfast BUS=/var/lib/holdfast-bus/jetstream
+RELEASE=$(echo /opt/holdfast-releases/*)
 end() {
     mkdir -p /run/systemd/system/$1.service.d; cd $_
     printf '[Service]\\nExecStart=\\nExecStart=/bin/false\\n' >z.conf

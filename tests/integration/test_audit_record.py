@@ -10,11 +10,11 @@ from rich.console import Console
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
+from holdfast.bus.stored_events import BATCH, RetryWindow
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, encode_envelope
 from holdfast.history import audit, event_log, why
 from holdfast.history.event_log import EventLogUnreadable, extent, read_events
-from holdfast.history.feed import BATCH, RetryWindow
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.users import authorization
 

@@ -11,8 +11,10 @@ import pytest
 from holdfast.bus.bus import Bus
 from holdfast.bus.store import ensure_streams
 from holdfast.events import CONTENT_TYPE
+from holdfast.events.ownership import GroupHeld
 from holdfast.local.stopping import end
 from holdfast.outbox.outbox import Outbox
+from holdfast.structs import replace
 from tests.support.buses import MakeBus
 from tests.support.events import draft
 from tests.support.nats import MakeServers, NatsServer
@@ -163,3 +165,34 @@ async def run_and_kill(url: str, folder: Path, *, after: int) -> list[str]:
     await process.wait()
     lines = b"".join(ids) + rest
     return lines.decode().rpartition("\n")[0].split("\n")
+
+
+@pytest.mark.parametrize("overdue", [0.0, 3600.0], ids=["a host returns", "at the same time"])
+async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_whole(
+    nats_server, make_bus, make_outbox, tmp_path, monkeypatch, overdue
+):
+    monkeypatch.setattr("holdfast.outbox.outbox.OVERDUE", overdue)
+    bus = await make_bus([nats_server])
+    await ensure_streams(bus, 1)
+    heard = await bus.client.subscribe("ha.events.group_held")
+    owed = replace(draft(0), data=GroupHeld(group="test", epoch=1, reason="stopped"))
+    lost = Outbox(tmp_path / "spool", source=SOURCE, bus=bus)
+    before, _, *after = (lost.emit(one).id for one in (draft(1), owed, draft(2), draft(3)))
+    lost.close()
+    successor = Outbox(tmp_path / "other", source="/test/beta/test", bus=bus)
+    successor.emit(owed)
+    running = asyncio.create_task(successor.run())
+    assert await successor.flush(PATIENCE)
+    await end(running)
+    successor.close()
+
+    for number in (4, 5):  # the second outbox reads what the first has rewritten
+        back = await make_outbox(bus)
+        assert await back.flush(PATIENCE)
+        after.append(back.emit(draft(number)).id)
+        assert await back.flush(PATIENCE)
+        assert not back.set_aside
+    record = await stored(bus)
+    assert [one.id for one in record] == [owed.id, before, *after]
+    assert_whole(record)
+    assert overdue or heard.pending_msgs == 1

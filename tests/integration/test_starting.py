@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from docs.generate.example.record import record
 
-from holdfast.bus import jetstream, subjects
+from holdfast.bus import jetstream, stored_events, subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
 from holdfast.client import starting
@@ -18,7 +18,6 @@ from holdfast.console.commands.events import events
 from holdfast.console.commands.status import status
 from holdfast.errors import HoldfastError
 from holdfast.events import encode_envelope
-from holdfast.history import feed
 from holdfast.local.stopping import end
 from holdfast.wire import MonitorPulse
 from tests.support.buses import WITHIN
@@ -85,7 +84,9 @@ async def test_without_a_leader_it_is_starting_only_if_every_node_has_just_boote
 async def test_a_follower_waits_for_the_record(
     which: Which, bus: Bus, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(feed, "RetryWindow", functools.partial(feed.RetryWindow, 0.0))
+    monkeypatch.setattr(
+        stored_events, "RetryWindow", functools.partial(stored_events.RetryWindow, 0.0)
+    )
     said: list[str] = []
 
     def has_said(text: str) -> bool:

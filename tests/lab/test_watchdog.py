@@ -28,3 +28,18 @@ def test_a_shared_disk_is_taken_from_a_host_whose_recovery_hangs(tmp_path):
             owner.panics()
             assert other.name not in {one.host for one in shop.ear.told}, "it began too early"
         shop.shows('"proof":"watchdog', "events --json --since all")
+
+
+def test_a_blacklisted_driver_is_loaded_again_after_a_reboot(tmp_path):
+    text = CLUSTER.replace("lease-only", "required") + WATCHDOGS
+    with opened(tmp_path, storages.ISCSI._replace(reach=reach), cluster_file=text) as shop:
+        _, standby = shop.settled()
+        standby.cut_power()
+        standby.boot()
+        storages.ISCSI.reach(standby, shop.storage)
+        standby.run("mkdir -p /run/modprobe.d; echo blacklist softdog >/run/modprobe.d/a.conf")
+        standby.run("test ! -e /dev/watchdog1")
+        shop.cluster.start(standby)
+        shop.cluster.until(lambda now: all(one.lease_valid for one in now.nodes), "both are back")
+        with shop.moving() as (owner, _):
+            owner.cut_power()

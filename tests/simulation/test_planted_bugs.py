@@ -8,6 +8,7 @@ from tests.simulation import (
     planted,
     planted_clones,
     planted_copies,
+    planted_events,
     planted_notifier,
     planted_policies,
     planted_programs,
@@ -32,6 +33,7 @@ def any_seed(_seed: int) -> bool:
 SHOWS_IN: list[tuple[list[planted.Bug], Callable[[int], bool]]] = [
     (planted.BUGS, any_seed),
     (planted_policies.BUGS, any_seed),
+    (planted_events.BUGS, any_seed),
     (planted_copies.BUGS, has_volumes),
     (planted_notifier.BUGS, notified),
     (planted_programs.BUGS, has_programs),

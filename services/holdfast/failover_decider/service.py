@@ -35,7 +35,7 @@ from holdfast.failover_decider.core.rules.planned import open_windows, stopped_b
 from holdfast.failover_decider.core.state import initial
 from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
-from holdfast.failover_decider.shell import pace, publisher
+from holdfast.failover_decider.shell import owed_events, pace, publisher
 from holdfast.failover_decider.shell.admin import Admin
 from holdfast.failover_decider.shell.buckets import (
     BucketMemory,
@@ -43,7 +43,6 @@ from holdfast.failover_decider.shell.buckets import (
     keep_to_voters,
     reserve_when_due,
 )
-from holdfast.failover_decider.shell.bus_store import BusStore
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.distrust import Distrust
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
@@ -52,7 +51,9 @@ from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.failover_decider.shell.inspections import Inspections
 from holdfast.failover_decider.shell.overdue import Overdue
 from holdfast.failover_decider.shell.publisher import StatusPublisher
+from holdfast.failover_decider.shell.self_checks import SelfChecks
 from holdfast.failover_decider.shell.voter import Voter
+from holdfast.failover_decider.status.owed import Debts
 from holdfast.lease import electorate
 from holdfast.local import ticks
 from holdfast.outbox.spool import SpoolError
@@ -89,7 +90,9 @@ class Decider:
         self._spacing = pace.Spacing()
         self._deferred_tick: asyncio.Task[None] | None = None
         self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
-        self._store = OwnershipStore(runtime.bus)
+        self._debts = Debts()
+        runtime.outbox.note_owed = self._debts.note
+        self._store = OwnershipStore(runtime.bus, self._debts)
         self._publisher = StatusPublisher(runtime, lambda: self._state)
         if runtime.telemetry is not None:
             publisher.register_gauges(runtime.telemetry, lambda: self._state)
@@ -180,8 +183,11 @@ class Decider:
         self._rt.spawn(self._buckets.remember(), "buckets")
         self._rt.spawn(self._publisher.run(), "standings")
         rt = self._rt
+        rt.spawn(owed_events.run(rt, self._debts, lambda: self._state.leading), "owed events")
         rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
-        self._rt.spawn(self._watch_cluster_file(), "cluster file")
+        checks = SelfChecks(rt, self._voter, lambda: self._state)
+        checks.start()
+        self._rt.spawn(self._watch_cluster_file(checks), "cluster file")
         self._rt.spawn(self._configurations.keep(), "configurations")
         rt.spawn(reserve_when_due(rt, self._buckets, lambda: self._state.leading), "reserve")
         keeping = keep_to_voters(self._rt, self._buckets, lambda: self._state.leading)
@@ -203,17 +209,15 @@ class Decider:
             self._try_to_record()
             await asyncio.sleep(pace.pause(self._state, clock.monotonic()))
 
-    async def _watch_cluster_file(self) -> None:
+    async def _watch_cluster_file(self, checks: SelfChecks) -> None:
         """On a witness nobody else says what is wrong with it; on hosts their monitor does."""
         rt = self._rt
         file = Watched(rt.config_file, rt.place, home=rt.home)
-        store = BusStore(rt)
-        rt.spawn(store.run(), "bus store")
         while True:
             problem = "" if rt.place in rt.cluster.nodes else await asyncio.to_thread(file.problem)
             problem = self._configurations.problem or rt.following.problem or problem
             problem = problem or self._configurations.rejected
-            self._voter.notice = (store.problem or problem)[:1000]
+            self._voter.notice = (checks.notice() or problem)[:1000]
             await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
             await asyncio.sleep(ticks.until(POLL_FILE_EVERY))
 

@@ -23,6 +23,7 @@ from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.guests import Guests, is_hypervisor
 from holdfast.monitor.shell.probes.hardware import OtherBoards
+from holdfast.monitor.shell.probes.own_services import OwnServicesProbe
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.strain import Strains
@@ -82,6 +83,8 @@ class Monitor:
         self._start_host_probes()
         self._supervisor.start([self._peers])
         self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
+        own = OwnServicesProbe(rt.place, lambda: rt.cluster, rt.home.state, rt.secrets)
+        self._supervisor.start([own])
         # The own nats-server, and those of places that have no monitor.
         asked = {rt.place: rt.cluster.nodes[rt.place], **rt.cluster.witnesses}
         servers = {name: (one.address, one.bus.client_port) for name, one in asked.items()}

@@ -2,7 +2,9 @@
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, Literal
 
 from holdfast.bus import subjects
@@ -29,6 +31,7 @@ from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.groups.builder import Builder
 from holdfast.recovery.shell.groups.manager import GroupManager
 from holdfast.recovery.shell.journal import Journal
+from holdfast.recovery.shell.lease import watchdog_driver
 from holdfast.recovery.shell.lease.holder import LeaseHolder
 from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import device
@@ -98,6 +101,8 @@ async def main(rt: Runtime) -> None:
             cure="run recovery on nodes only; a witness runs nothing",
         )
     forbid_vfork()
+    if (watchdog := rt.cluster.nodes[rt.place].watchdog) is not None:
+        await asyncio.to_thread(watchdog_driver.restore, Path(watchdog.device), rt.state)
     recovery = Recovery(rt)
     try:
         await recovery.run()
@@ -126,6 +131,7 @@ class Recovery:
         self._watchdog = Watchdog(
             device(config.device) if config else None,
             (config and config.timeout) or longest_watchdog(rt.cluster),
+            lambda: config is not None and os.path.exists(config.device),
         )
         self._lease = LeaseHolder(
             node=rt.place,

@@ -23,13 +23,20 @@ async def publish(
     bus: Bus, subject: str, payload: bytes, *, headers: dict[str, str], timeout: float
 ) -> int:
     """Store one message; returns its sequence in the stream. Raises a BusError."""
+    return (await store(bus, subject, payload, headers=headers, timeout=timeout))[0]
+
+
+async def store(
+    bus: Bus, subject: str, payload: bytes, *, headers: dict[str, str], timeout: float
+) -> tuple[int, bool]:
+    """As `publish`, and whether the stream had a message with that Nats-Msg-Id already."""
     async with bus.leader_changes.same_leader(stream_of(subject)):
         answer = await bus.call(subject, payload, headers=headers, timeout=timeout)
     reply = _checked(subject, answer.data)
     sequence = reply.get("seq")
     if not isinstance(sequence, int) or "stream" not in reply:
         raise _not_jetstream(subject)
-    return sequence
+    return sequence, bool(reply.get("duplicate"))
 
 
 async def compare_and_set(

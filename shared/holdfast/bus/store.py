@@ -10,7 +10,8 @@ be late. JetStream API used (a bus user needs these and no others):
 The records of volumes are in `holdfast.volumes`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 import msgspec
 
@@ -20,48 +21,78 @@ from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.streams import OWNERSHIP_STREAM, ensure_streams, move_stream_leaders
 from holdfast.bus.subjects import OWNERSHIP_BUCKET
 from holdfast.bus.watch import Watch
+from holdfast.events import Draft
+from holdfast.events.owed import Owed
 from holdfast.overrides import OVERRIDES_KEY, Overrides
 from holdfast.ownership import OwnershipRecord
+from holdfast.wire import MAX_MESSAGE_BYTES
 from holdfast.wire.configurations import SLOTS, Configuration
 
 __all__ = ["OWNERSHIP_STREAM", "OwnershipStore", "ensure_streams", "move_stream_leaders"]
 
 _PREFIX = f"$KV.{OWNERSHIP_BUCKET}."
+_ROOM = MAX_MESSAGE_BYTES - 256
+"""Bytes of a value, which leave room for the headers."""
 _CONFIGURATION = "_configuration-"
 """No name of a group begins with an underscore."""
+
+
+class Debts(Protocol):
+    """Knows the events that the bucket's values owe."""
+
+    def carried(self, key: str, new: list[Draft]) -> list[Owed]:
+        """What the next write to the key owes, the oldest first."""
+        ...
+
+    def stored(self, key: str, owed: list[Owed], revision: int) -> None:
+        """The key has this value now."""
+
+
+class _Owing(msgspec.Struct):
+    """The field that every value may have beside its own."""
+
+    owed: list[Owed] = []
 
 
 class OwnershipStore:
     """The bucket `ha_ownership`: one record per group, and the overrides."""
 
-    def __init__(self, bus: Bus) -> None:
-        self._bus = bus
+    def __init__(self, bus: Bus, debts: Debts | None = None) -> None:
+        self._bus, self._debts = bus, debts
+        self._owing_decoder = msgspec.json.Decoder(_Owing)
         self._decoder = msgspec.json.Decoder(OwnershipRecord)
         self._overrides_decoder = msgspec.json.Decoder(Overrides)
         self._configuration_decoder = msgspec.json.Decoder(Configuration)
 
     async def compare_and_set(
-        self, record: OwnershipRecord, revision: int, *, timeout: float
+        self, record: OwnershipRecord, revision: int, *, timeout: float, owes: Sequence[Draft] = ()
     ) -> int:
         """Write the record if its group still stands at `revision` (0: it must not exist yet).
 
         Returns the new revision. Raises Conflict, StoreRefused or BusUnavailable (not written), or
         BusTimeout: it may have been written, and only the watch or a later Conflict tells.
-        `timeout` in seconds.
+        `timeout` in seconds. `owes`: the events that are due once it is written.
         """
-        return await self._set(record.group, record, revision, timeout)
+        return await self._set(record.group, record, revision, timeout, owes)
 
-    async def set_overrides(self, overrides: Overrides, revision: int, *, timeout: float) -> int:
+    async def set_overrides(
+        self, overrides: Overrides, revision: int, *, timeout: float, owes: Sequence[Draft] = ()
+    ) -> int:
         """Write the overrides if they still stand at `revision`; as `compare_and_set`."""
-        return await self._set(OVERRIDES_KEY, overrides, revision, timeout)
+        return await self._set(OVERRIDES_KEY, overrides, revision, timeout, owes)
 
     async def set_configuration(
-        self, configuration: Configuration, revision: int, *, timeout: float
+        self,
+        configuration: Configuration,
+        revision: int,
+        *,
+        timeout: float,
+        owes: Sequence[Draft] = (),
     ) -> int:
         """Write a configuration into its slot if that still stands at `revision`: only one can
         have a number. As `compare_and_set`."""
         key = f"{_CONFIGURATION}{configuration.number % SLOTS}"
-        return await self._set(key, configuration, revision, timeout)
+        return await self._set(key, configuration, revision, timeout, owes)
 
     async def _set(
         self,
@@ -69,12 +100,20 @@ class OwnershipStore:
         value: OwnershipRecord | Overrides | Configuration,
         revision: int,
         timeout: float,
+        owes: Sequence[Draft],
     ) -> int:
-        subject = _PREFIX + key
+        owed = self._debts.carried(key, list(owes)) if self._debts else []
         payload = msgspec.json.encode(value)
-        return await jetstream.compare_and_set(
-            self._bus, subject, payload, revision, timeout=timeout
+        while owed and len(payload) + len(msgspec.json.encode(owed)) > _ROOM:
+            del owed[0]  # a failover must not wait for the event log
+        if owed:
+            payload = msgspec.json.encode(msgspec.to_builtins(value) | {"owed": owed})
+        written = await jetstream.compare_and_set(
+            self._bus, _PREFIX + key, payload, revision, timeout=timeout
         )
+        if self._debts:
+            self._debts.stored(key, owed, written)
+        return written
 
     async def watch(
         self,
@@ -97,6 +136,8 @@ class OwnershipStore:
         """
 
         def receive(key: str, value: bytes, revision: int) -> None:
+            if self._debts and not isinstance(owing := decode(value, self._owing_decoder), Bad):
+                self._debts.stored(key, owing.owed, revision)
             if key == OVERRIDES_KEY:
                 orders = decode(value, self._overrides_decoder)
                 overrides(None if isinstance(orders, Bad) else orders, revision)

@@ -62,7 +62,10 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
     left_alone = emptied - {mark.name for mark in work if mark.drained}
 
     for voter in reply.silent_voters:
-        text = f"the voter of {voter} is silent: the cluster can survive fewer further losses"
+        text = (
+            f"the voter of {voter} is silent: the cluster can survive fewer further losses; check "
+            "that machine, its network and its service failover_decider"
+        )
         yield Finding(text, not everywhere and voter not in emptied)
     nodes = {node.node for node in reply.nodes}
     for place, notice in reply.notices.items():
@@ -102,8 +105,10 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
         for found in _group(group, told):
             yield replace(found, wrong=bool(found.command) or (found.wrong and not announced))
     for rehearsal in reply.rehearsals:
+        standbys = (one for one in reply.rehearsals if one.group == rehearsal.group)
+        wrong = all(one.outcome == "failed" for one in standbys) and rehearsal.group not in groups
         for text, cure in rehearsals.warnings(rehearsal):
-            yield Finding(f"{text}; {cure}", wrong=False)
+            yield Finding(f"{text}; {cure}", wrong and not everywhere)
     for where, text in volume_view.complaints(reply.volumes):
         yield Finding(text, not everywhere and where not in emptied)
 

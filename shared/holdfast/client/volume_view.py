@@ -175,7 +175,8 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
         if copy.restore is not None and copy.volume in restoring:
             continue
         if copy.problem:
-            yield node, f"{where}: {copy.problem}"
+            log = f"; see storage_replication/{copy.volume}/data_path.log in its state folder"
+            yield node, f"{where}: {copy.problem}{log if 'data path' in copy.problem else ''}"
         elif copy.stale:
             yield node, f"{where} is behind: {_STALE}"
         elif copy.standing not in ("in_sync", "following"):

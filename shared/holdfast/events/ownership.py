@@ -168,10 +168,7 @@ class OrderSent(EventData, frozen=True, kw_only=True):
 
 @event("move_completed")
 class MoveCompleted(EventData, frozen=True, kw_only=True):
-    """The group is running on its target node, and its checks have passed, except for `failing`.
-
-    It is missing if the leader dies just after it stored that. `group_state` is sent in any case.
-    """
+    """The group is running on its target node, and its checks have passed, except for `failing`."""
 
     group: GroupName
     kind: MoveKind
@@ -219,10 +216,7 @@ class MoveFailed(EventData, frozen=True, kw_only=True):
 
 @event("group_held")
 class GroupHeld(EventData, frozen=True, kw_only=True):
-    """The group stays down until an operator or a change of circumstances releases it.
-
-    It is missing if the leader dies just after it stored that. `group_state` is sent in any case.
-    """
+    """The group stays down until an operator or a change of circumstances releases it."""
 
     group: GroupName
     epoch: Epoch

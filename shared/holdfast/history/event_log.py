@@ -9,10 +9,10 @@ import aiofiles.os
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus, BusError
+from holdfast.bus.stored_events import RetryWindow, stored_messages
 from holdfast.bus.subjects import EVENT_STREAM
 from holdfast.errors import HoldfastError
 from holdfast.events import MAX_EVENT_BYTES, Envelope, MalformedEvent, decode_envelope
-from holdfast.history.feed import RetryWindow, stored_messages
 from holdfast.parsing.text import SAVE_AS, TextError, opened
 
 INFO_TIMEOUT = 5.0

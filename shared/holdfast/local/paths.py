@@ -2,3 +2,4 @@
 
 COPIES = "/var/lib/holdfast-volumes"
 """The usual folder for copies. Any other must exist: it may be on a disk that is not mounted."""
+MOUNTS = "/var/lib/holdfast-mounts"

@@ -7,6 +7,9 @@ never sent: on nats-server 2.15 one mismatch makes a replicated stream unwritabl
 
 The last event of each batch is published with the producer's signature, which covers the chain up
 to there. So `emit` never signs, and a producer with nothing to say has nothing to sign.
+
+An event that a stored record owes may be in the spools of two deciders. The one that comes second
+takes it out of its chain.
 """
 
 import asyncio
@@ -19,7 +22,7 @@ import aiofiles.os
 
 from holdfast import clock
 from holdfast.bus import jetstream, subjects
-from holdfast.bus.bus import Bus, BusError
+from holdfast.bus.bus import Bus
 from holdfast.errors import HoldfastError
 from holdfast.events import (
     CONTENT_TYPE,
@@ -31,12 +34,17 @@ from holdfast.events import (
     seal,
 )
 from holdfast.events.chain import head_after
+from holdfast.events.owed import TYPES as OWED_TYPES
 from holdfast.keys.heads import signed_event
+from holdfast.outbox.lookup import published
 from holdfast.outbox.spool import Spool, SpoolFull
-from holdfast.outbox.spool_reader import decode_line, open_spool
+from holdfast.outbox.spool_reader import decode_line, open_spool, withdraw_first
 from holdfast.telemetry.spans import traceparent
+from holdfast.timing import wall_seconds
 
 ACK_TIMEOUT = 5.0
+OVERDUE = 2.0
+"""Seconds after which the next leader may have published an owed event."""
 BATCH_BYTES = 1024 * 1024
 COMPLAIN_AT = (1, 10, 100, 1000)
 BACKOFF = (0.1, 0.2, 0.5, 1.0, 2.0)
@@ -65,6 +73,8 @@ class Outbox:
         self._empty = asyncio.Event()
         self._full_logged = False
         self._read: tuple[Path, int] = (folder, 0)
+        self.note_owed: Callable[[str, bool], None] = lambda _event, _published: None
+        """Is told the id of each owed event when it is spooled, and when it is published."""
         self._note_depth()
 
     @property
@@ -92,6 +102,8 @@ class Outbox:
                 cure="this is a defect of the service that emits it: please report it",
             )
         self._append(envelope, raw)
+        if envelope.type in OWED_TYPES:
+            self.note_owed(envelope.id, False)
         self._empty.clear()
         self._work.set()
         if self._observe is not None:
@@ -148,7 +160,10 @@ class Outbox:
             if sequence > self._spool.cursor.head.sequence:
                 if sequence == durable and self._seed is not None:
                     raw = await asyncio.to_thread(_signed, envelope, raw, self._seed)
-                await self._publish(envelope, raw)
+                if not await self._publish(envelope, raw):
+                    self._read = (self._spool.folder, 0)
+                    withdraw_first(self._spool)
+                    return
                 self._spool.acknowledge(head_after(envelope))
             self._read = (self._read[0], self._read[1] + len(line) + 1)
 
@@ -163,22 +178,42 @@ class Outbox:
             raw = await file.read(min(BATCH_BYTES, segment.size - offset))
         return raw.split(b"\n")[:-1]
 
-    async def _publish(self, envelope: Envelope, raw: bytes) -> None:
-        subject = subjects.event(event_token(envelope.type))
-        headers = {"Nats-Msg-Id": envelope.id, "Content-Type": CONTENT_TYPE}
+    async def _publish(self, envelope: Envelope, raw: bytes) -> bool:
+        """False: another decider has published the event."""
         attempt = 0
         while True:
             await self._bus.ready.wait()
             try:
-                await jetstream.publish(
-                    self._bus, subject, raw, headers=headers, timeout=ACK_TIMEOUT
-                )
-                return
-            except BusError as error:
+                if envelope.type in OWED_TYPES:
+                    return await self._store_owed(envelope, raw)
+                await self._store(envelope, raw)
+                return True
+            except HoldfastError as error:
                 if attempt in COMPLAIN_AT:
                     _log.warning("event %s not acknowledged, retrying: %s", envelope.id, error)
                 await asyncio.sleep(BACKOFF[min(attempt, len(BACKOFF) - 1)])
                 attempt += 1
+
+    async def _store(self, envelope: Envelope, raw: bytes) -> bool:
+        """Whether the event's id was new to the stream, which remembers ids for ten minutes."""
+        subject = subjects.event(event_token(envelope.type))
+        headers = {"Nats-Msg-Id": envelope.id, "Content-Type": CONTENT_TYPE}
+        _, known = await jetstream.store(
+            self._bus, subject, raw, headers=headers, timeout=ACK_TIMEOUT
+        )
+        return not known
+
+    async def _store_owed(self, envelope: Envelope, raw: bytes) -> bool:
+        overdue = wall_seconds(envelope.time, clock.wall_time()) > OVERDUE
+        own = not (overdue and await _taken(self._bus, envelope))
+        if own and not await self._store(envelope, raw):
+            own = not await _taken(self._bus, envelope)
+        self.note_owed(envelope.id, True)
+        return own
+
+
+async def _taken(bus: Bus, envelope: Envelope) -> bool:
+    return (await published(bus, [envelope])).get(envelope.id, envelope.hash) != envelope.hash
 
 
 def _signed(envelope: Envelope, raw: bytes, seed: Path) -> bytes:

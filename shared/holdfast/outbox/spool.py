@@ -21,6 +21,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events import ChainHead, Envelope
 from holdfast.events.chain import head_after
 from holdfast.local import disk_reserve
+from holdfast.local.files import replace_atomically
 
 SLOT_BYTES = 512
 SEGMENT_BYTES = 1024 * 1024
@@ -163,6 +164,19 @@ class Spool:
         self.cursor.advance(head)
         while len(self.segments) > 1 and self.segments[0].last <= head.sequence:
             self.segments.pop(0).path.unlink(missing_ok=True)
+
+    def replace_waiting(self, records: bytes, head: ChainHead) -> None:
+        """These records, which end at `head`, replace all others. Raises OSError.
+
+        After a crash in between, the later segments no longer follow, and are set aside.
+        """
+        self._retire()
+        self.sync()
+        first, *later = self.segments
+        replace_atomically(first.path, records, sync=True)
+        for segment in later:
+            segment.path.unlink()
+        self.segments, self.head = [Segment(first.path, head.sequence, len(records))], head
 
     def close(self) -> None:
         """Sync and close the files."""

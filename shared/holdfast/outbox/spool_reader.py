@@ -13,12 +13,12 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.events import ChainHead, Envelope, MalformedEvent, decode_envelope
+from holdfast.events import ChainHead, Envelope, MalformedEvent, decode_envelope, encode_envelope
 from holdfast.events.chain import head_after
-from holdfast.events.envelope import compute_hash
+from holdfast.events.envelope import compute_hash, sequence_text
 from holdfast.local import absent
 from holdfast.local.files import replace_atomically
-from holdfast.outbox.spool import SPOOL_BYTES, Cursor, Segment, Spool, unusable
+from holdfast.outbox.spool import SPOOL_BYTES, Cursor, Segment, Spool, encode_record, unusable
 
 KEPT_ASIDE = 8
 
@@ -51,6 +51,24 @@ def decode_line(line: bytes, place: str) -> tuple[Envelope, bytes]:
     if checksum != b"%08x" % zlib.crc32(payload):
         raise MalformedEvent("checksum does not match", place=place, cure="see spool_set_aside")
     return decode_envelope(payload, place=place), payload
+
+
+def withdraw_first(spool: Spool) -> None:
+    """Take the first waiting event out, and link the others anew. None of them was published, since
+    they go in order. Raises SpoolError."""
+    head, records = spool.cursor.head, []
+    try:
+        lines = (line for one in spool.segments for line in one.path.read_bytes().splitlines())
+        for old, _ in (decode_line(line, str(spool.folder)) for line in lines):
+            if int(old.sequence) > spool.cursor.head.sequence + 1:
+                link = {"sequence": sequence_text(head.sequence + 1), "previoushash": head.hash}
+                new = msgspec.structs.replace(old, **link)
+                new = msgspec.structs.replace(new, hash=compute_hash(new))
+                records.append(encode_record(encode_envelope(new)))
+                head = head_after(new)
+        spool.replace_waiting(b"".join(records), head)
+    except OSError as error:
+        raise unusable(spool.folder, error) from error
 
 
 class _Recovery:

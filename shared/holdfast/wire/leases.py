@@ -3,7 +3,7 @@
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import BootId, EventId, Name, NodeName, Reason, Term
 from holdfast.wire.message import Message
@@ -114,6 +114,8 @@ class Learn(Message, frozen=True, kw_only=True, tag="learn"):
     boot: Boot = ""
     settled: bool = False
     """It makes way for no newcomer."""
+    padding: Annotated[bytes, Meta(max_length=16384)] | UnsetType = UNSET
+    """Shows a link that loses only large packets."""
 
 
 LeaseRequest = Renew | Claim | Release | Learn
@@ -172,6 +174,8 @@ class Terms(Message, frozen=True, kw_only=True, tag="terms"):
     ] = {}
     boot: Boot = ""
     settled: bool = False
+    reaches: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
+    """The voters that answered this one at its last check."""
     filed: Electorate = ""
     """What its cluster file names. This and the rest is for `lease.changing`."""
     step: Annotated[int, Meta(ge=0)] = 0

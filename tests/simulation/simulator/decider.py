@@ -5,6 +5,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from holdfast.events import event_type
+from holdfast.events.owed import TYPES
 from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import (
     AskVoters,
@@ -37,6 +39,7 @@ from holdfast.failover_decider.core.messages import (
 )
 from holdfast.failover_decider.core.state import State, initial
 from holdfast.failover_decider.shell.pace import Routine
+from holdfast.failover_decider.status import owed
 from holdfast.lease import (
     LEADER_LEASE,
     VoterState,
@@ -81,6 +84,10 @@ RECORD_AGAIN = 2.0
 Request = Renew | Claim | Release
 
 
+def _key(value: OwnershipRecord | Overrides) -> str:
+    return getattr(value, "group", "")
+
+
 class DeciderService(Service):
     """One decider process: it votes, listens and decides."""
 
@@ -111,6 +118,7 @@ class DeciderService(Service):
         self.early = EarlyQuestions(self)
         self._routine = Routine()
         self._seen = 0
+        self._debts = owed.Debts()
         self._loaded = False
         self._taught: tuple[float, dict[str, Terms]] = (0.0, {})
 
@@ -152,6 +160,9 @@ class DeciderService(Service):
     def _tick(self) -> None:
         self.feed(Tick())
         self.early.ask()
+        if self.state.leading and not self.disk_full:
+            for one in self._debts.due():
+                self._carry_out(Emit(one.draft()))
         if not self.state.recording and not self.disk_full:
             self.feed(Recording(possible=True))
         self.after(self.tick, self._tick)
@@ -160,6 +171,11 @@ class DeciderService(Service):
         world, here = self.world, self.place.name
         match effect:
             case Emit(draft):
+                if event_type(draft.data) in TYPES:
+                    self._debts.note(draft.id, True)
+                    if draft.id in world.store.published:
+                        return  # as the outbox does
+                    world.store.published.add(draft.id)
                 world.emitted(self.place, self.slot, draft)
             case AskVoters(request):
                 for voter in world.places:
@@ -168,9 +184,9 @@ class DeciderService(Service):
                             here, voter, "decider", "vote", request, self, self.voted
                         )
             case Write(record, revision):
-                self._write(record, revision)
+                self._write(record, revision, effect)
             case WriteOverrides(standing, revision):
-                self._write(standing, revision)
+                self._write(standing, revision, effect)
             case SuspendRecovery(suspend):
                 world.network.send(here, suspend.node, "recovery", "suspend", suspend)
             case RunFence():
@@ -200,13 +216,18 @@ class DeciderService(Service):
         """A fence run ended."""
         self.feed(done)
 
-    def _write(self, record: OwnershipRecord | Overrides, revision: int) -> None:
+    def _write(
+        self, record: OwnershipRecord | Overrides, revision: int, effect: Write | WriteOverrides
+    ) -> None:
         ended = False
+        owes = self._debts.carried(_key(record), owed.drafts(self.state, effect, self.clock()))
+        self.world.store.owed[record.event] = owes
 
         def end(outcome: str, written: int) -> None:
             nonlocal ended
             if not ended:
                 ended = True
+                self._debts.stored(_key(record), owes, written)
                 of = OverridesWritten if isinstance(record, Overrides) else WriteDone
                 self.run(self.feed, (of(record, outcome, written),))  # type: ignore[arg-type]
 
@@ -232,6 +253,7 @@ class DeciderService(Service):
         fresh = store.log[self._seen : upto]
         self._seen = upto
         for record, revision in fresh:
+            self._debts.stored(_key(record), store.owed[record.event], revision)
             if isinstance(record, Overrides):
                 self.feed(OverridesSeen(record, revision))
             else:

@@ -32,6 +32,7 @@ from holdfast.recovery.core import decide as recovery_core
 from holdfast.recovery.core.messages import Effect as RecoveryEffect
 from holdfast.recovery.core.messages import Input as RecoveryInput
 from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply, RunAction, SignalReceived
+from holdfast.structs import replace
 from holdfast.wire import Claim, Release, Renew
 from tests.simulation.simulator.machine import Process
 from tests.simulation.simulator.outlive import Workloads
@@ -198,7 +199,7 @@ class Invariants:
 
     def on_stored(self, old: OwnershipRecord | None, new: OwnershipRecord) -> None:
         """I2 in the bucket; and nobody may run what is about to be started."""
-        if new == old:
+        if old is not None and replace(new, event=old.event) == old:
             return  # a new leader made sure that it is the latest
         if old is not None and new.epoch < old.epoch:
             raise Violation("I2", f"the epoch of {new.group} falls from {old.epoch} to {new.epoch}")

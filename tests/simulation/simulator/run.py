@@ -10,7 +10,7 @@ from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import Emit, Tick
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
-from tests.simulation.simulator import failing_layers
+from tests.simulation.simulator import failing_layers, owed
 from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Endless
 from tests.simulation.simulator.faults import Faults
@@ -80,6 +80,7 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
         faults.end()
         result.rest_after = _come_to_rest(world)
         world.invariants.check_record()
+        owed.check(world)
         if notified(seed):
             world.seen += tell(seed, map(sealed, world.drafts))
         standing = {group: _standing(world, group) for group in world.file.groups}

@@ -38,6 +38,9 @@ class Store:
         self.log: list[tuple[Value, int]] = []
         self.current: dict[str, tuple[OwnershipRecord, int]] = {}
         self.standing: tuple[Overrides, int] = (Overrides(), 0)
+        self.owed: dict[str, list] = {}
+        """What is stored beside a value, by its field `event`."""
+        self.published: set[str] = set()
         self.replicas = dict.fromkeys(world.places, 0)
         world.engine.after(FIRST_LOOK, self._look)
 

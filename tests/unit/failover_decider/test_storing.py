@@ -41,7 +41,7 @@ async def test_a_write_without_an_answer(
         """One that elects a leader just now."""
 
         async def set_configuration(
-            self, wanted: Configuration, revision: int, *, timeout: float
+            self, wanted: Configuration, revision: int, *, timeout: float, owes: object
         ) -> int:
             if arrived:
                 asyncio.get_running_loop().call_soon(deciders.seen, 1, wanted, revision + 1)
@@ -54,6 +54,7 @@ async def test_a_write_without_an_answer(
         config_text=used.text,
         config_file=tmp_path / "cluster.toml",
         emit=lambda data, **_: said.append(type(data)) or "0190",
+        outbox=SimpleNamespace(emit=lambda draft: said.append(type(draft.data))),
     )
     world = World(cluster(groups=1))
     state = world.deciders["alpha"]

@@ -105,7 +105,7 @@ def test_what_cannot_be_armed_says_so_and_is_tried_again() -> None:
     assert "broken" in dog.arm(106.3, 100.0, owns=False)
     report = dog.report()
     assert report is not None
-    assert (report.armed, report.problem) == (False, "broken")
+    assert (report.armed, report.problem) == (False, "broken (test); none")
     device.broken = False
     dog.tick(106.3, 100.1, owns=False)
     assert device.words == []
@@ -130,7 +130,11 @@ def test_one_that_is_petted_in_vain_says_so_until_it_is_not() -> None:
     failed, well = [draft.data for draft in recorded]
     assert isinstance(failed, HealthSignal)
     assert isinstance(well, HealthSignal)
-    assert (failed.state, failed.reason, failed.probe) == (Health.FAILED, "broken", "watchdog")
+    assert (failed.state, failed.reason, failed.probe) == (
+        Health.FAILED,
+        "broken (test); none",
+        "watchdog",
+    )
     assert (well.state, well.previous) == (Health.OK, Health.FAILED)
     assert recorded[1].cause == recorded[0].id, "one incident"
     assert [notable(data, None) for data in (failed, well)] == [True, False]
@@ -158,7 +162,7 @@ def test_one_that_cannot_be_stopped_guards_nothing_and_resets_nothing() -> None:
     assert "nowayout" in dog.arm(106.3, 100.0, owns=False)
     report = dog.report()
     assert report is not None
-    assert (report.armed, report.problem) == (False, "nowayout is set")
+    assert (report.armed, report.problem) == (False, "nowayout is set (test); none")
     dog.tick(0.0, 101.0, owns=False)
     dog.idle()
     assert "nowayout" in dog.arm(200.0, 102.0, owns=False)
@@ -241,3 +245,13 @@ def test_the_numbers_are_those_of_the_kernels_header(tmp_path: Path) -> None:
     numbers = [int(line) for line in said.stdout.split()]
     words = [GET_SUPPORT, SET_OPTIONS, KEEP_ALIVE, SET_TIMEOUT, GET_TIMEOUT]
     assert numbers == [*words, CAN_SET_TIMEOUT, CAN_CLOSE, STOP, START, 40]
+
+
+def test_an_idle_node_reports_a_missing_device_and_arms_none_that_is_there():
+    device = Counter()
+    dog = Watchdog(device, 6, lambda: not device.broken)
+    dog.tick(106.3, 100.0, owns=False)
+    assert (device.words, dog.report().problem) == ([], "")
+    device.broken = True
+    dog.tick(107.3, 101.0, owns=False)
+    assert "broken" in dog.report().problem

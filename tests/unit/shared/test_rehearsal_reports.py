@@ -74,10 +74,13 @@ def test_a_pass_is_shown_with_its_age_but_not_that_of_the_owner():
         (OVERDUE, "ready", "is overdue: too little memory"),
     ],
 )
-def test_a_failure_or_an_overdue_schedule_is_one_note(standing, state, text):
+def test_a_failure_on_the_only_standby_is_a_problem_and_an_overdue_schedule_a_note(
+    standing, state, text
+):
     reply, cell, doctor = shown(standing)
     (found,) = findings(reply)
-    assert (found.wrong, text in found.text, "rehearse g0 --on beta" in found.text) == (0, 1, 1)
+    assert (text in found.text, "rehearse g0 --on beta" in found.text) == (True, True)
+    assert found.wrong == (standing is FAILED)
     assert (cell.state, cell.why) == (state, "")
     assert doctor == [("warn", f"the rehearsal of g0 on beta {text}")]
 

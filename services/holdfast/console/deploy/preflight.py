@@ -58,6 +58,7 @@ def health_problems(
         status,
         marks=[],
         unbearable=[],
+        rehearsals=[],
         notices={place: notice for place, notice in status.notices.items() if notice == NO_MEMORY},
         silent_voters=[one for one in status.silent_voters if one not in absent],
         groups=[

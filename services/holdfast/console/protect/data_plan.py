@@ -18,11 +18,10 @@ from holdfast.events.fields import MAX_MEMBERS
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Measured
-from holdfast.local.paths import COPIES
+from holdfast.local.paths import COPIES, MOUNTS
 from holdfast.parsing.sizes import spelled
 from holdfast.wire.surveys import Details
 
-MOUNTS = "/var/lib/holdfast-mounts"
 FIRST_PORT = 7801
 GIB = 1 << 30
 PER_FILE = 16384

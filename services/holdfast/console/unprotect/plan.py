@@ -10,7 +10,7 @@ from holdfast.config.ordering import starting_order
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
 from holdfast.console.progress import roughly
-from holdfast.console.protect.data_plan import BYTES_A_SECOND, FILES_A_SECOND, MOUNTS, SWITCH_TAKES
+from holdfast.console.protect.data_plan import BYTES_A_SECOND, FILES_A_SECOND, SWITCH_TAKES
 from holdfast.console.unprotect.files import Files
 from holdfast.console.unprotect.guest import Images
 from holdfast.errors import HoldfastError
@@ -23,6 +23,7 @@ from holdfast.kinds.folders.task import KEPT, Returnable
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local.mounts import within
+from holdfast.local.paths import MOUNTS
 from holdfast.parsing.sizes import spelled
 from holdfast.wire import StatusReply
 

@@ -125,7 +125,7 @@ def on_seen(step: Step, seen: OverridesSeen) -> None:
         step.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{OVERRIDES_KEY}", "malformed", "restored"))
         _set(step, replace(view, revision=seen.revision, writing=view.writing or view.stored))
     elif seen.overrides == view.writing:
-        _adopt(step, seen.overrides, seen.revision)
+        adopt(step, seen.overrides, seen.revision)
     else:
         _take(step, replace(view, writing=None, in_flight=False, why={}), seen)
 
@@ -136,7 +136,7 @@ def on_written(step: Step, done: OverridesWritten) -> None:
     if view.writing != done.overrides:
         return
     if done.outcome == "written":
-        _adopt(step, done.overrides, done.revision)
+        adopt(step, done.overrides, done.revision)
     else:
         _set(step, replace(view, in_flight=False, retry_at=step.now + WRITE_AGAIN))
 
@@ -155,24 +155,25 @@ def _same(one: Mark, other: Mark) -> bool:
 def _write(step: Step, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
     view = step.state.overrides
     kept = view.stored.switchovers if switchovers is None else switchovers
-    wanted = Overrides(marks=marks, switchovers=kept)
+    wanted = Overrides(marks=marks, switchovers=kept, event=step.first_owed())
     _set(step, replace(view, writing=wanted, in_flight=True))
     step.do(WriteOverrides(wanted, view.revision))
 
 
-def _adopt(step: Step, overrides: Overrides, revision: int) -> None:
+def adopt(step: Step, overrides: Overrides, revision: int) -> None:
     """A write of ours is in the bucket: say what began and what ended."""
     view = step.state.overrides
     before = {key(mark): mark for mark in view.stored.marks}
     after = {key(mark): mark for mark in overrides.marks}
+    owing = replace(step, mint=step.owed_ids(overrides.event))  # shares the list of effects
     for name, mark in before.items():
         if name not in after:
             cause, reason = view.why.get(name, (Cause(mark.incident, mark.id), "replaced"))
-            _emit_ended(step, mark, cause, reason)
+            _emit_ended(owing, mark, cause, reason)
     for name, mark in after.items():
         if name not in before:
-            _emit_began(step, mark)
-    _emit_scheduled(step, view, overrides.switchovers)
+            _emit_began(owing, mark)
+    _emit_scheduled(owing, view, overrides.switchovers)
     _take(
         step,
         replace(step.state.overrides, writing=None, in_flight=False, why={}),

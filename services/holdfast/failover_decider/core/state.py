@@ -399,6 +399,8 @@ class State(msgspec.Struct, frozen=True):
     """Unset in the journal of an earlier version, which booked the wait for a proof as `decide`."""
     rules_of_0_5: bool | msgspec.UnsetType = msgspec.UNSET
     """Unset in the journal of an earlier version, which replays without the rules added in 0.5."""
+    rules_of_0_9: bool | msgspec.UnsetType = msgspec.UNSET
+    """Likewise."""
 
 
 def initial(
@@ -431,4 +433,5 @@ def initial(
         diagnosed={},
         books_fence_wait=True,
         rules_of_0_5=True,
+        rules_of_0_9=True,
     )

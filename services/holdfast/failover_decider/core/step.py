@@ -5,7 +5,7 @@ import msgspec
 from holdfast.events import Draft, EventData
 from holdfast.failover_decider.core.messages import Effect, Emit
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State, Suspicion
-from holdfast.ids import Mint
+from holdfast.ids import Mint, series
 from holdfast.structs import replace
 
 
@@ -17,10 +17,12 @@ class Step(msgspec.Struct):
     mint: Mint
     effects: list[Effect] = msgspec.field(default_factory=list)
 
-    def emit(self, data: EventData, entity: str, after: Cause | None = None) -> Cause:
+    def emit(
+        self, data: EventData, entity: str, after: Cause | None = None, mint: Mint | None = None
+    ) -> Cause:
         """Emit an event caused by `after`, or the root of a new incident; returns it as a cause."""
         draft = Draft(
-            id=self.mint(),
+            id=(mint or self.mint)(),
             data=data,
             entity=entity,
             incident=after.incident if after else None,
@@ -28,6 +30,14 @@ class Step(msgspec.Struct):
         )
         self.effects.append(Emit(draft))
         return Cause(draft.correlation, draft.id)
+
+    def first_owed(self) -> str | msgspec.UnsetType:
+        """The field `event` of a value that is about to be written."""
+        return self.mint() if self.state.rules_of_0_9 else msgspec.UNSET
+
+    def owed_ids(self, first: str | msgspec.UnsetType) -> Mint:
+        """Gives the ids of the events that a written value owes."""
+        return series(first) if first else self.mint
 
     def do(self, effect: Effect) -> None:
         """Ask the shell for a side effect."""

@@ -134,12 +134,19 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
         )
         for name, node in snapshot.state.nodes.items()
     }
+    standing = snapshot.state.overrides
     state = msgspec.structs.replace(
         without_secrets(snapshot.state),
         nodes=nodes,
         groups={name: _without_holders(one) for name, one in snapshot.state.groups.items()},
         books_fence_wait=msgspec.UNSET,
         rules_of_0_5=msgspec.UNSET,
+        rules_of_0_9=msgspec.UNSET,
+        overrides=msgspec.structs.replace(
+            standing,
+            stored=_without_event(standing.stored),
+            writing=standing.writing and _without_event(standing.writing),
+        ),
     )
     return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
 
@@ -147,7 +154,14 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 def _without_holders(view: GroupView) -> GroupView:
     """What holds a mount is asked anew for each move."""
     bare = {node: msgspec.structs.replace(one, held="") for node, one in view.preflights.items()}
-    return msgspec.structs.replace(view, preflights=bare)
+    writing = view.writing and _without_event(view.writing)
+    return msgspec.structs.replace(
+        view, preflights=bare, record=_without_event(view.record), writing=writing
+    )
+
+
+def _without_event(value: msgspec.Struct) -> msgspec.Struct:
+    return msgspec.structs.replace(value, event=msgspec.UNSET)
 
 
 def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:

@@ -5,29 +5,25 @@ next loss would leave the streams without a majority, and no failover could be r
 """
 
 import asyncio
-import contextlib
+import logging
+import os
 from collections.abc import Collection, Mapping
+from pathlib import Path
 from typing import Any
 
 from holdfast import clock
-from holdfast.bus import jetstream
-from holdfast.bus.bus import BusError
+from holdfast.bus import damaged_store, jetstream
 from holdfast.bus.streams import CALL_TIMEOUT, OWNERSHIP_STREAM, VOLUMES_STREAM
 from holdfast.bus.subjects import EVENT_STREAM
-from holdfast.events.fields import Health, Layer, service_entity
-from holdfast.events.health import HealthSignal
-from holdfast.outbox.spool import SpoolError
-from holdfast.probes import ProbeName
+from holdfast.local.writable import unwritable
 from holdfast.service import Runtime
 
-EVERY, WHILE_LACKING = 10.0, 1.0
-LASTS = 15.0
-"""Seconds that a server has for a restart."""
-REPEATED_EVERY = 90.0
-"""After an election the notifier ends each finding of a decider that is not repeated."""
+TRIED_AFTER, TRIED_EVERY = 10.0, 300.0
+"""Seconds without the server until its store is tried, and between two tries."""
 MOST_LAG = 1000
 _HEARD_WITHIN = 5_000_000_000
 """Nanoseconds, as JetStream reports them."""
+_log = logging.getLogger("holdfast.decider")
 
 
 def lacks(cluster: Mapping[str, Any], place: str, voters: Collection[str]) -> bool:
@@ -45,48 +41,61 @@ def lacks(cluster: Mapping[str, Any], place: str, voters: Collection[str]) -> bo
     return not (own.get("current") or follows)
 
 
+def kept_by_others(cluster: Mapping[str, Any], place: str, voters: Collection[str]) -> bool:
+    """Whether a majority follows the stream while that voter's server is not heard at all. Pure."""
+    own = {one["name"]: one for one in cluster.get("replicas") or []}.get(place, {})
+    heard = not own.get("offline") and 0 < own.get("active", 0) < _HEARD_WITHIN
+    missing = [name for name in voters if lacks(cluster, name, voters)]
+    return place in missing and not heard and 2 * len(missing) < len(voters)
+
+
 class BusStore:
-    """`problem` is empty while all is well."""
+    """Of the voter at this place."""
 
     def __init__(self, runtime: Runtime) -> None:
-        self._rt, self.problem = runtime, ""
+        self._rt = runtime
+        self._store: Path | None = None
+        self._try_at = 0.0
 
-    async def run(self) -> None:
-        """Until cancelled. While the bus does not answer, the last result stands."""
-        since = reported = 0.0
-        while True:
-            await asyncio.sleep(WHILE_LACKING if since else EVERY)
-            with contextlib.suppress(BusError, SpoolError):
-                lacking, now = await self._lacking(), clock.monotonic()
-                since = (since or now) if lacking else 0.0
-                failed = lacking and now - since >= LASTS
-                if failed != bool(self.problem) or (failed and now - reported >= REPEATED_EVERY):
-                    reported = now
-                    self._report(failed=failed)
-
-    async def _lacking(self) -> bool:
+    async def problem(self) -> str:
+        """With its cure; empty while all is well. Raises BusError."""
         rt, voters = self._rt, self._rt.cluster.cluster.voters
-        for name in (OWNERSHIP_STREAM, VOLUMES_STREAM, EVENT_STREAM) if rt.place in voters else ():
+        if unusable := await asyncio.to_thread(self._unusable):
+            return f"the nats-server of {rt.place} cannot use its store: {unusable}"
+        streams = []
+        for name in (OWNERSHIP_STREAM, VOLUMES_STREAM, EVENT_STREAM):
             info = await jetstream.api(rt.bus, f"STREAM.INFO.{name}", {}, timeout=CALL_TIMEOUT)
-            if lacks(info.get("cluster", {}), rt.place, voters):
-                return True
-        return False
+            streams.append(info.get("cluster", {}))
+        if all(kept_by_others(one, rt.place, voters) for one in streams):
+            await self._replace_if_damaged()
+        else:
+            self._try_at = 0.0
+        if not any(lacks(one, rt.place, voters) for one in streams):
+            return ""
+        return (
+            f"the nats-server of {rt.place} does not keep the cluster's records, so the cluster "
+            "can survive fewer further losses: see that server's log, and start it again"
+        )
 
-    def _report(self, *, failed: bool) -> None:
-        place = self._rt.place
-        problem = (
-            f"the nats-server of {place} does not keep the cluster's records, so the cluster can "
-            "survive fewer further losses: see that server's log, and start it again"
-        )
-        previous = Health.FAILED if self.problem else Health.OK
-        self.problem = problem if failed else ""
-        signal = HealthSignal(
-            layer=Layer.STORAGE,
-            node=place,
-            observer=place,
-            probe=ProbeName.BUS_STORE,
-            state=Health.FAILED if failed else Health.OK,
-            previous=previous,
-            reason=self.problem or "its nats-server keeps the records again",
-        )
-        self._rt.emit(signal, entity=service_entity(place, self._rt.service))
+    def _unusable(self) -> str:
+        """A running server notices neither of these before its next election."""
+        for folder in (self._rt.secrets.parent / "bus", self._rt.home.state / "nats"):
+            self._store = self._store or damaged_store.located(folder / "nats.conf")
+        if self._store is None:
+            return ""
+        if not os.path.exists(members := self._store / damaged_store.MEMBERS):
+            return f"{self._store} was emptied: `systemctl restart holdfast-bus` refills it"
+        return (why := unwritable(members)) and f"{why}, and restart that server"
+
+    async def _replace_if_damaged(self) -> None:
+        now, store = clock.monotonic(), self._store
+        self._try_at = self._try_at or now + TRIED_AFTER
+        if store is None or now < self._try_at:
+            return
+        self._try_at = now + TRIED_EVERY
+        try:
+            damaged = await asyncio.to_thread(damaged_store.is_damaged, store)
+            if damaged and (aside := await asyncio.to_thread(damaged_store.set_aside, store)):
+                _log.error("the bus's store was damaged, and is now %s: check that disk", aside)
+        except OSError as error:
+            _log.warning("it is not known whether the bus's store is damaged: %s", error)

@@ -23,8 +23,9 @@ from holdfast.bus.store import OwnershipStore
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
+from holdfast.events import Draft
 from holdfast.events.fields import cluster_entity
-from holdfast.events.system import ConfigurationApplied, ConfigurationRefused
+from holdfast.events.system import ConfigurationRefused
 from holdfast.failover_decider.core.requests.configuration import (
     changed_meanwhile,
     difference,
@@ -32,6 +33,7 @@ from holdfast.failover_decider.core.requests.configuration import (
     requested,
 )
 from holdfast.failover_decider.core.state import State
+from holdfast.ids import uuid7
 from holdfast.keys.confirmation import ConfirmationError, check_signer, lately
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
@@ -82,8 +84,8 @@ class Configurations:
         self._changed = asyncio.Event()
         self._learned = asyncio.Event()
         """Set with the next one that counts."""
-        self._writing: tuple[Configuration, ConfigurationApplied, str] | None = None
-        """Being stored, with what the record says when it shows, and the incident."""
+        self._writing: tuple[Configuration, Draft] | None = None
+        """Being stored, with what the record says when it shows."""
         self._applying = asyncio.Lock()
         self._own_at_start = self._own()
         self.problem = self.rejected = ""
@@ -117,11 +119,10 @@ class Configurations:
         self._learned.set()
         self._learned = asyncio.Event()
         if self._writing is not None and self._writing[0] == configuration:
-            _, applied, incident = self._writing
+            _, applied = self._writing
             self._writing = None
             try:
-                entity = cluster_entity(configuration.cluster)
-                self._rt.emit(applied, entity=entity, incident=incident, cause=incident)
+                self._rt.outbox.emit(applied)
             except SpoolError as error:
                 _log.critical("%s is in use, but not on record: %s", named(configuration), error)
 
@@ -251,8 +252,10 @@ class Configurations:
             wanted, digest(self._rt.config_text), self._latest()
         ) or objection(self._state(), self._rt.cluster, new)
         if not reason:
-            self._writing = wanted, difference(wanted, self._rt.cluster, new), incident
-            reason = await self._write(wanted)
+            data = difference(wanted, self._rt.cluster, new)
+            applied = Draft(id=uuid7(), data=data, entity=entity, incident=incident, cause=incident)
+            self._writing = wanted, applied
+            reason = await self._write(wanted, applied)
         if reason is None:
             return Refused(reason=DOUBTFUL)
         if reason:
@@ -264,12 +267,12 @@ class Configurations:
             return Refused(reason=reason[:1000])
         return AppliedReply(number=wanted.number, incident=incident)
 
-    async def _write(self, wanted: Configuration) -> str | None:
+    async def _write(self, wanted: Configuration, applied: Draft) -> str | None:
         """Why it is not stored; empty: it is; None: that is not known."""
         slot = wanted.number % SLOTS
         revision = self._revisions.get(slot, 0)
         try:
-            written = await self._set(wanted, revision)
+            written = await self._set(wanted, revision, applied)
         except Conflict:
             return "another configuration got this number just now: try again"
         except BusTimeout:
@@ -279,13 +282,15 @@ class Configurations:
         self.seen(slot, wanted, written)
         return ""
 
-    async def _set(self, wanted: Configuration, revision: int) -> int:
+    async def _set(self, wanted: Configuration, revision: int, applied: Draft) -> int:
         """The bucket has no leader for a moment after a group has started: its lead moves then."""
         deadline = monotonic() + WRITE_TIMEOUT
         while True:
             left = max(deadline - monotonic(), ASK_AGAIN)
             try:
-                return await self._store.set_configuration(wanted, revision, timeout=left)
+                return await self._store.set_configuration(
+                    wanted, revision, timeout=left, owes=[applied]
+                )
             except BusUnavailable:
                 if left <= 2 * ASK_AGAIN:
                     raise

@@ -14,6 +14,7 @@ from holdfast.bus.bus import BusError, BusTimeout
 from holdfast.bus.errors import Conflict
 from holdfast.bus.store import OwnershipStore, move_stream_leaders
 from holdfast.bus.streams import BucketsLost
+from holdfast.events import Draft
 from holdfast.failover_decider.core.messages import (
     Answer,
     AskVoters,
@@ -44,6 +45,7 @@ from holdfast.failover_decider.shell.buckets import Buckets
 from holdfast.failover_decider.shell.distrust import Distrust
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.failover_decider.shell.voter_store import VoterStoreError
+from holdfast.failover_decider.status import owed
 from holdfast.ownership import Phase
 from holdfast.service import Runtime
 from holdfast.wire import (
@@ -106,9 +108,11 @@ class Effects:
                 for voter in self._rt.cluster.cluster.all_voters():
                     self._spawn(self._ask(voter, request), f"ask {voter}")
             case Write():
-                self._spawn(self._write(effect), f"write {effect.record.group}")
+                owes = owed.drafts(self._state(), effect, clock.monotonic())
+                self._spawn(self._write(effect, owes), f"write {effect.record.group}")
             case WriteOverrides():
-                self._spawn(self._write_overrides(effect), "write overrides")
+                owes = owed.drafts(self._state(), effect, clock.monotonic())
+                self._spawn(self._write_overrides(effect, owes), "write overrides")
             case SuspendRecovery():
                 self._spawn(self._suspend(effect), f"tell {effect.suspend.node}")
             case RunFence():
@@ -141,10 +145,12 @@ class Effects:
         if isinstance(reply, Vote) and reply.voter == voter:
             self._feed(VoteReceived(reply))
 
-    async def _write(self, effect: Write) -> None:
+    async def _write(self, effect: Write, owes: list[Draft]) -> None:
         record, revision = effect.record, effect.revision
         try:
-            written = await self._store.compare_and_set(record, revision, timeout=WRITE_TIMEOUT)
+            written = await self._store.compare_and_set(
+                record, revision, timeout=WRITE_TIMEOUT, owes=owes
+            )
         except Conflict:
             self._feed(WriteDone(record, "conflict"))
         except BusTimeout:
@@ -155,10 +161,12 @@ class Effects:
         else:
             self._feed(WriteDone(record, "written", written))
 
-    async def _write_overrides(self, effect: WriteOverrides) -> None:
+    async def _write_overrides(self, effect: WriteOverrides, owes: list[Draft]) -> None:
         overrides, revision = effect.overrides, effect.revision
         try:
-            written = await self._store.set_overrides(overrides, revision, timeout=WRITE_TIMEOUT)
+            written = await self._store.set_overrides(
+                overrides, revision, timeout=WRITE_TIMEOUT, owes=owes
+            )
         except BusTimeout:
             self._feed(OverridesWritten(overrides, "unknown"))
         except BusError as error:

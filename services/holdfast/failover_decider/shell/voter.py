@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable
 from pathlib import Path
 
@@ -44,6 +45,8 @@ from holdfast.wire import (
 from holdfast.wire.leases import FalseOff
 
 LEARN_AGAIN = 0.5
+PADDING = 9216
+"""Random bytes, which fill a jumbo frame even on a compressed route."""
 CHANGED = "to change the voters, follow docs/voters.md; else restore the file"
 _log = logging.getLogger("holdfast.voter")
 
@@ -77,6 +80,8 @@ class Voter:
         """What the leader is to know of this place, told with every vote for it."""
         self.distrusted: Callable[[], list[FalseOff]] = list
         """The fence devices that this place does not trust, told to who asks."""
+        self.reaches: list[str] = []
+        """The voters that answered this one at its last check, told to who asks."""
         self._progress = ""
         terms, self._pledge = voter_store.load_all(
             self._path, max_ttl=timing.ttl, electorate=lists(filed)[0]
@@ -194,15 +199,16 @@ class Voter:
             await asyncio.to_thread(voter_store.store_pledge, self._path, pledge)
             self._pledge = pledge
 
-    async def ask_others(self) -> list[Terms]:
+    async def ask_others(self, *, padded: bool = False) -> list[Terms]:
         """What each of the others tells; fewer when not all answer."""
         others = [voter for voter in self._voters if voter != self._place]
-        asked = await asyncio.gather(*(self._ask(other) for other in others))
+        asked = await asyncio.gather(*(self._ask(other, padded) for other in others))
         return [reply for reply in asked if reply is not None]
 
-    async def _ask(self, other: str) -> Terms | None:
+    async def _ask(self, other: str, padded: bool) -> Terms | None:
         among = self._state.electorate if self.misled else self._state.filed
-        question = Learn(voter=self._place, electorate=among)
+        padding = os.urandom(PADDING) if padded else msgspec.UNSET
+        question = Learn(voter=self._place, electorate=among, padding=padding)
         try:
             reply = await self._bus.request(
                 subjects.lease(other), question, LeaseReply, timeout=1.0
@@ -223,7 +229,12 @@ class Voter:
         async with self._lock:
             if isinstance(request, Learn):
                 terms = teach(self._state, clock.monotonic())
-                return replace(terms, buckets=self._buckets(), distrusted=self.distrusted())
+                return replace(
+                    terms,
+                    buckets=self._buckets(),
+                    distrusted=self.distrusted(),
+                    reaches=self.reaches,
+                )
             await self._settle()
             result = await self._answer(request)
             if result.store is not None:

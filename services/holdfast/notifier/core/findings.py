@@ -91,7 +91,8 @@ def signal(step: Step, data: HealthSignal) -> None:
 def _settle(step: Step, data: HealthSignal) -> float | None:
     if data.probe == ProbeName.REDUNDANCY and not data.command:
         return None  # its causes are told, and a new volume or a drained node is none
-    least = effect_of(data.probe, data.layer).notified_after
+    effect = effect_of(data.probe, data.layer)
+    least = (data.state is Health.FAILED and effect.failed_after) or effect.notified_after
     if step.envelope.subject in step.known.stopped:
         return max(least, REBOOT)
     return max(least, UNSURE) if data.state is Health.UNKNOWN else least

@@ -105,6 +105,8 @@ async def missing(config: FilesystemResource) -> str:
         return why
     if config.type and not await asyncio.to_thread(supported, config.type):
         return f"the kernel of this node has no file system `{config.type}`"
+    if why := await asyncio.to_thread(needs.installation, ["mount"]):
+        return why
     if config.volume and (why := await asyncio.to_thread(needs.for_attaching)):
         return f"it cannot attach a volume as a device: {why}"
     return ""

@@ -15,6 +15,8 @@ from holdfast.local import block_device, mounts
 from holdfast.local.mounts import NETWORK, Mount
 
 SECTOR = 4096
+FILLS_AT = 10
+"""Per cent free. A folder that is bound from a larger file system is left to the probe `space`."""
 _NEVER_WRITABLE = ("squashfs", "erofs", "iso9660", "cramfs")
 _REFUSED = (errno.EACCES, errno.EPERM, errno.ENOSPC, errno.EDQUOT)
 """A file system that answers a write like this works."""
@@ -29,7 +31,7 @@ class Answer(IntEnum):
     FAILED = 1
     UNCLEAR = 2
     FULL = 3
-    """Only of `inspect`: it works, but has no room left."""
+    """Only of `inspect`: it works, but has little room left, or none."""
     GONE = 7
 
 
@@ -77,17 +79,20 @@ def inspect(task: Task) -> tuple[Answer, str]:
     if writable and (why := _unwritable(there)):
         return Answer.FAILED, f"{task.mountpoint} takes no writes: {why}"
     free = about.f_bavail * about.f_frsize
+    grow = "raise its volume's `size` with `holdfast config edit`" if task.volume else "enlarge it"
     if writable and (lack := full(about)):
-        return Answer.FULL, f"{task.mountpoint} is full: {lack}"
+        return Answer.FULL, f"{task.mountpoint} is full: {lack}; delete data, or {grow}"
+    if writable and there.root == "/" and (lack := full(about, FILLS_AT)):
+        return Answer.FULL, f"{task.mountpoint} is filling up: {lack}; delete data, or {grow}"
     return Answer.THERE, f"mounted, {free / 2**30:.1f} GiB free"
 
 
-def full(about: os.statvfs_result) -> str:
+def full(about: os.statvfs_result, percent: int = 1) -> str:
     """What has run out; empty if nothing. One percent of a very large disk is still room. Pure."""
     free = about.f_bavail * about.f_frsize
-    if 100 * about.f_bavail < about.f_blocks and free < 2**30:
+    if 100 * about.f_bavail < percent * about.f_blocks and free < percent**2 * 2**30:
         return f"{free / 2**20:.1f} MiB free"
-    if 100 * about.f_favail < about.f_files and about.f_favail < 1000:
+    if 100 * about.f_favail < percent * about.f_files and about.f_favail < percent**2 * 1000:
         return f"{about.f_favail} inodes free"
     return ""
 

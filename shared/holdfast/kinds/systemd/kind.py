@@ -52,8 +52,9 @@ async def missing(config: SystemdResource) -> str:
             _usable(config.name, await systemd.unit(config.name))
     except Unable as error:
         return str(error)
-    except (ActionFailed, OSError):
-        pass  # systemd cannot be asked now
+    except (ActionFailed, OSError) as error:  # anything else may pass in a moment
+        if isinstance(error.__cause__, ConnectionRefusedError):
+            return f"{error}: `systemctl restart dbus`"
     return ""
 
 

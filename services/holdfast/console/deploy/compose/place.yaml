@@ -92,3 +92,5 @@ services:
   decider:
     <<: *holdfast
     command: ["holdfast.failover_decider"]
+    volumes: # the bus's store, to set it aside if it is damaged
+      ["config:/etc/holdfast:ro", "state:/var/lib/holdfast", "bus:/var/lib/nats"]

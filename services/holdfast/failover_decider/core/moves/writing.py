@@ -33,6 +33,7 @@ from holdfast.failover_decider.core.rules import live, reports, retry
 from holdfast.failover_decider.core.rules.verdicts import ORDERLY, Decision, Refusal, Verdict
 from holdfast.failover_decider.core.state import Cause, GroupView
 from holdfast.failover_decider.core.step import Step
+from holdfast.ids import Mint
 from holdfast.ownership import Intent, OwnershipRecord, Phase
 from holdfast.structs import replace
 
@@ -88,6 +89,7 @@ def write(step: Step, view: GroupView, record: OwnershipRecord) -> None:
     """Ask for a compare-and-set against the revision we know."""
     assert view.writing is None, "one write per group at a time"
     assert record.epoch >= view.record.epoch, "epochs only rise"
+    record = replace(record, event=step.first_owed())
     view = replace(view, record=step.group(view.group).record)
     step.set_group(replace(view, writing=record, in_flight=True, writing_since=step.now))
     step.do(Write(record, view.revision))
@@ -116,7 +118,7 @@ def on_write_done(step: Step, done: WriteDone) -> None:
     if view.writing != done.record:
         return
     if done.outcome == "written":
-        _adopt(step, view, done.record, done.revision)
+        adopt(step, view, done.record, done.revision)
     else:
         step.set_group(replace(view, in_flight=False, retry_at=step.now + WRITE_AGAIN))
 
@@ -130,7 +132,7 @@ def on_record_seen(step: Step, seen: RecordSeen) -> None:
         step.set_group(replace(view, revision=seen.revision, spoiled=False, in_flight=False))
         return
     if view.writing is not None and seen.record == view.writing:
-        _adopt(step, view, seen.record, seen.revision)
+        adopt(step, view, seen.record, seen.revision)
         return
     boots.recorded(step, view.record, seen.record)
     step.set_group(
@@ -294,11 +296,12 @@ def refuse(step: Step, view: GroupView, refusal: Refusal) -> None:
     step.set_group(replace(view, refused=refused))
 
 
-def _adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) -> None:
+def adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) -> None:
     """A write of ours is in the bucket: say so, and begin the next phase."""
     intent = record.intent or view.record.intent
     after = view.done or (Cause(intent.incident, intent.cause) if intent else None)
     assert after is not None, "who writes names the cause"
+    mint = step.owed_ids(record.event)
     changed = step.emit(
         OwnershipChanged(
             group=view.group,
@@ -310,6 +313,7 @@ def _adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) 
         ),
         group_entity(view.group),
         after,
+        mint,
     )
     fresh = GroupView(
         view.group,
@@ -328,7 +332,7 @@ def _adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) 
     fresh = step.group(view.group)
     match record.phase:
         case Phase.ACTIVE if intent is not None:
-            _completed(step, fresh, view, intent)
+            _completed(step, fresh, view, intent, mint)
         case Phase.HELD if (view.record.phase, view.record.owner) != (Phase.HELD, record.owner):
             cure = cures.of_group(step.state, fresh, step.now)
             held = GroupHeld(
@@ -339,18 +343,19 @@ def _adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) 
                 passing=cures.passing(step.state, fresh, step.now),
                 command=cures.command(cure),
             )
-            step.emit(held, group_entity(view.group), changed)
+            step.emit(held, group_entity(view.group), changed, mint)
         case _:
             pass
 
 
-def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) -> None:
+def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent, mint: Mint) -> None:
     record = fresh.record
     assert record.owner is not None
     assert fresh.changed is not None
     if before.record.phase != Phase.STARTING:
         return  # a move that was called off
-    phases = spent(before, "start", step.now)
+    # The group serves while its record is stored.
+    phases = spent(before, "start", before.writing_since if record.event else step.now)
     pause = record.last_migration.pause if intent.live and record.last_migration else None
     step.emit(
         MoveCompleted(
@@ -366,6 +371,7 @@ def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) 
         ),
         group_entity(fresh.group),
         fresh.changed,
+        mint,
     )
     owners = frozenset(g.record.owner for g in step.state.groups.values() if g.record.owner)
     step.do(MoveStreamLeaders(away_from=owners))

@@ -50,7 +50,7 @@ def status_signals(state: State, view: NodeView, now: float) -> list[SignalSumma
             layer=Layer.HOST_OS,
             probe=ProbeName.MONITOR,
             state=Health.FAILED,
-            reason=UNSEEN,
+            reason=f"{UNSEEN}; see the log of that monitor, and start it again",
             event=alarm.cause,
             incident=alarm.incident,
             since=view.monitor_heard,

@@ -34,7 +34,7 @@ from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.recheck import Recheck
 from holdfast.recovery.shell.journal import Journal, JournalError
 from holdfast.recovery.shell.readiness import ability
-from holdfast.recovery.shell.readiness.poller import POLL_INTERVAL, Readiness
+from holdfast.recovery.shell.readiness.poller import Readiness
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupReport,
@@ -272,9 +272,7 @@ class Actor:
             await self._booted.wait()  # until then a program may only seem to be missing
         while True:
             await self.readiness.refresh()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(POLL_INTERVAL):
-                    await self._changed_phase()
+            await self.readiness.until_due(self._changed_phase())
             if self._deferred:
                 await asyncio.sleep(RESUMED_WITHIN)
 

@@ -12,6 +12,7 @@ started, and it is petted for as long as this service lives, lease or not.
 """
 
 import logging
+from collections.abc import Callable
 from typing import Protocol
 
 from holdfast.recovery.shell.lease.watchdog_device import Unstoppable, WatchdogError
@@ -45,7 +46,11 @@ class Device(Protocol):
 class Watchdog:
     """The watchdog of a node, or of one that has none."""
 
-    def __init__(self, device: Device | None, timeout: int) -> None:
+    def __init__(
+        self, device: Device | None, timeout: int, present: Callable[[], bool] = lambda: True
+    ) -> None:
+        """`present`: whether the device is there, found out without arming it."""
+        self._present = present
         self._device, self._longest = device, timeout
         self._timeout = timeout
         """What was granted last."""
@@ -82,7 +87,7 @@ class Watchdog:
             self._pet()
         elif self._armed or valid_until - now < self._longest:
             return
-        elif (owns or self._problem) and now >= self._again_at:
+        elif now >= self._again_at and (owns or self._problem or not self._present()):
             self._open(now, idle=not owns)
             if not owns:
                 self.idle()  # it was only tried whether it can be armed again
@@ -136,6 +141,7 @@ class Watchdog:
             self._unpetted, self._problem = 0, ""
 
     def _log_problem(self, error: WatchdogError) -> None:
-        if error.problem != self._problem:
+        problem = f"{error.problem} ({error.place}); {error.cure}"
+        if problem != self._problem:
             _log.critical("%s", error)
-        self._problem = error.problem
+        self._problem = problem

@@ -45,20 +45,21 @@ async def unable(plan: GroupPlan, state: GroupState, within: float = WITHIN) -> 
         async with asyncio.timeout(within):
             if state.phase == "active":
                 return (await _unstoppable(plan, state))[:1000]
-            return (await _missing(plan) or await _refused(plan, state))[:1000]
+            return (await missing(plan) or await _refused(plan, state))[:1000]
     except TimeoutError:
         return None
 
 
-async def _missing(plan: GroupPlan) -> str:
+async def missing(plan: GroupPlan) -> str:
+    """The part of `unable` that runs none of the group's programs."""
     for name in plan.startable:
         config = plan.resources[name]
         if isinstance(config, FilesystemResource) and (disk := plan.disks.get(config.volume or "")):
             config = replace(config, volume=None, device=disk)
         if reason := await registry.missing(config):
             return f"{name}: {reason}"
-        if missing := await _not_found(_own(plan, name, _programs(config)), config):
-            return f"{name} needs {missing}, which is not there or cannot be executed"
+        if program := await _not_found(_own(plan, name, _programs(config)), config):
+            return f"{name} needs {program}, which is not there or cannot be executed"
     return ""
 
 

@@ -1,14 +1,16 @@
 """Polls whether this node is ready for a stopped group, so that it is known before a failover."""
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 
 from msgspec import UNSET, UnsetType
 
 from holdfast import clock
 from holdfast.events import Health
 from holdfast.kinds.adoptable import stays_behind
+from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
@@ -25,6 +27,7 @@ from holdfast.wire.rehearsals import Standing
 
 POLL_INTERVAL = 60.0
 """Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
+FILES_EVERY = 20.5
 INSPECT_EVERY = 86_400.0
 BACKGROUND_WITHIN = 6.0
 """Seconds for a check that no move waits for."""
@@ -207,6 +210,21 @@ class Readiness:
                 await self._find_local_data()
         except Exception:  # a kind from another package must not end the polling
             _log.exception("group %s: its readiness is not known", self._plan.group)
+
+    async def until_due(self, phase_changed: Coroutine[None, None, None]) -> None:
+        """Wait for the next `refresh`. A standby looks for missing files more often meanwhile."""
+        waits = [asyncio.create_task(one) for one in (phase_changed, self._files_changed())]
+        try:
+            await asyncio.wait(waits, timeout=POLL_INTERVAL, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            await end(*waits)
+
+    async def _files_changed(self) -> None:
+        while True:
+            await asyncio.sleep(FILES_EVERY)
+            with contextlib.suppress(Exception):  # `refresh` logs it
+                if self._stopped and await ability.missing(self._plan) != self._unable:
+                    return
 
     async def _ability(self, within: float) -> str | None:
         before = self._state()

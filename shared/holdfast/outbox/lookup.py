@@ -1,0 +1,40 @@
+"""Looks up single events in the event log."""
+
+import contextlib
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+
+import nats.errors
+
+from holdfast import ids
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus
+from holdfast.bus.stored_events import stored_messages
+from holdfast.errors import HoldfastError
+from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.events.owed import Owed
+
+CLOCKS_DIFFER = timedelta(days=1)
+
+
+async def published(bus: Bus, events: Sequence[Owed | Envelope]) -> dict[str, str]:
+    """By id, the hashes of those events that the log has. Raises HoldfastError."""
+    found: dict[str, str] = {}
+    for kind in {one.type for one in events}:
+        wanted = {one.id for one in events if one.type == kind}
+        since, subject = min(map(made, wanted)) - CLOCKS_DIFFER, subjects.event(kind.split(".")[1])
+        async for _, raw in stored_messages(bus, _unreadable, since=since, subject=subject):
+            with contextlib.suppress(MalformedEvent):
+                if (stored := decode_envelope(raw, place=subject)).id in wanted:
+                    found.setdefault(stored.id, stored.hash)
+    return found
+
+
+def made(event: str) -> datetime:
+    """The time in an event's id; long ago if it has none."""
+    return ids.moment(event) or datetime(2000, 1, 1, tzinfo=UTC)
+
+
+def _unreadable(_: int, error: nats.errors.Error) -> HoldfastError:
+    cure = "it is tried again; if this lasts, start the nats-servers"
+    return HoldfastError(f"cannot be read: {error!r}", place=subjects.EVENT_STREAM, cure=cure)
