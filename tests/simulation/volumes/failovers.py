@@ -76,6 +76,8 @@ class Decider:
 
     def _undoable(self, machine: Machine) -> bool:
         world = self._world
+        if machine.disk is not None and machine.disk.superblock.stale:
+            return False  # the history cannot judge a volume that was changed by hand
         record, disk = world.service.record, machine.disk
         return (
             isinstance(machine.process, Replica)

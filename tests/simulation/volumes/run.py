@@ -19,6 +19,8 @@ REPAIRS = 10
 """Every so many seeds tell the story of a repair."""
 VIEWS = 4
 """Every so many have views."""
+FREEZES = 50
+"""In every so many, the primary dies after a long freeze."""
 ARRIVALS = 16
 """Four in so many have live migrations."""
 
@@ -54,7 +56,10 @@ def run(seed: int) -> Result:
 def _play(world: World, seed: int) -> None:
     migrations = seed % ARRIVALS in (3, 5, 11, 13) and not world.asynchronous
     # Some are spared, so that a guest lives to see its copy leave the set and return.
-    if not (migrations and seed % ARRIVALS == 5):
+    if seed % FREEZES == FREEZES - 2:
+        world.client.busy = False  # so that no extent is active on the others
+        world.loop.at(1.5, lambda: _dies_frozen(world))
+    elif not (migrations and seed % ARRIVALS == 5):
         _trouble(world, Random(f"{seed} trouble"))
     _faults(world, Random(f"{seed} faults"))
     operate(world, Random(f"{seed} operations"), TROUBLE)
@@ -212,6 +217,21 @@ def _twice(world: World, random: Random) -> None:
 
     world.loop.at(random.uniform(0.005, 0.05), lambda: die(False))
     world.loop.at(random.uniform(0.5, 0.9), lambda: die(True))
+
+
+def _dies_frozen(world: World) -> None:
+    """The primary reaches nobody for so long that its extents expire; then another takes over."""
+    name = str(world.service.record.primary)
+    world.cuts |= {frozenset((name, other)) for other in world.machines if other != name}
+    world.service.stalled_until = world.loop.now + 2.5
+    world.client.busy = True
+
+    def die() -> None:
+        if world.machines[name].process is not None:
+            world.machines[name].die(True)
+            world.decider.move(1.0)
+
+    world.loop.at(2.0, die)
 
 
 _KINDS = (
