@@ -69,7 +69,8 @@ _STANDBY = Effect(name="standby", fails_status=(), stops_rollout=(), notified=_B
 _DIFFERENCE = Effect(name="difference", fails_status=(), stops_rollout=(), notified=_BAD,
     notified_after=3600.0)  # hosts are upgraded and configured one after another
 _REHEARSAL = Effect(name="rehearsal", fails_status=(), stops_rollout=(), notified=_BAD)
-_KEPT = Effect(name="kept", fails_status=(), stops_rollout=(), notified=_BAD, notified_after=5.0)
+_KEPT = Effect(name="kept", fails_status=(), stops_rollout=(), notified=_BAD, notified_after=5.0,
+    advisory=True)
 # fmt: on
 
 

@@ -167,23 +167,23 @@ async def run_and_kill(url: str, folder: Path, *, after: int) -> list[str]:
     return lines.decode().rpartition("\n")[0].split("\n")
 
 
-@pytest.mark.parametrize("overdue", [0.0, 3600.0], ids=["a host returns", "at the same time"])
+@pytest.mark.parametrize("restarts", [True, False], ids=["a host returns", "at the same time"])
 async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_whole(
-    nats_server, make_bus, make_outbox, tmp_path, monkeypatch, overdue
+    nats_server, make_bus, make_outbox, tmp_path, restarts
 ):
-    monkeypatch.setattr("holdfast.outbox.outbox.OVERDUE", overdue)
     bus = await make_bus([nats_server])
     await ensure_streams(bus, 1)
     heard = await bus.client.subscribe("ha.events.group_held")
     owed = replace(draft(0), data=GroupHeld(group="test", epoch=1, reason="stopped"))
     lost = Outbox(tmp_path / "spool", source=SOURCE, bus=bus)
     before, _, *after = (lost.emit(one).id for one in (draft(1), owed, draft(2), draft(3)))
-    lost.close()
     successor = Outbox(tmp_path / "other", source="/test/beta/test", bus=bus)
     successor.emit(owed)
-    running = asyncio.create_task(successor.run())
-    assert await successor.flush(PATIENCE)
-    await end(running)
+    for outbox in [successor] if restarts else [successor, lost]:
+        running = asyncio.create_task(outbox.run())
+        assert await outbox.flush(PATIENCE)
+        await end(running)
+    lost.close()
     successor.close()
 
     for number in (4, 5):  # the second outbox reads what the first has rewritten
@@ -195,4 +195,4 @@ async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_w
     record = await stored(bus)
     assert [one.id for one in record] == [owed.id, before, *after]
     assert_whole(record)
-    assert overdue or heard.pending_msgs == 1
+    assert heard.pending_msgs == (1 if restarts else 2)

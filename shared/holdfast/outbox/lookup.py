@@ -1,5 +1,6 @@
 """Looks up single events in the event log."""
 
+import base64
 import contextlib
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
@@ -7,14 +8,16 @@ from datetime import UTC, datetime, timedelta
 import nats.errors
 
 from holdfast import ids
-from holdfast.bus import subjects
+from holdfast.bus import jetstream, subjects
 from holdfast.bus.bus import Bus
+from holdfast.bus.errors import BusError
 from holdfast.bus.stored_events import stored_messages
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.owed import Owed
 
 CLOCKS_DIFFER = timedelta(days=1)
+TIMEOUT = 2.0
 
 
 async def published(bus: Bus, events: Sequence[Owed | Envelope]) -> dict[str, str]:
@@ -28,6 +31,16 @@ async def published(bus: Bus, events: Sequence[Owed | Envelope]) -> dict[str, st
                 if (stored := decode_envelope(raw, place=subject)).id in wanted:
                     found.setdefault(stored.id, stored.hash)
     return found
+
+
+async def hash_at(bus: Bus, sequence: int, event: Envelope) -> str | None:
+    """The hash of the log's version of an event whose position is known. Raises HoldfastError."""
+    call = f"STREAM.MSG.GET.{subjects.EVENT_STREAM}"
+    try:
+        reply = await jetstream.api(bus, call, {"seq": sequence}, timeout=TIMEOUT)
+        return decode_envelope(base64.b64decode(reply["message"].get("data", "")), place=call).hash
+    except (BusError, MalformedEvent):  # a bus that 0.8 configured does not permit the call
+        return (await published(bus, [event])).get(event.id)
 
 
 def made(event: str) -> datetime:

@@ -36,15 +36,16 @@ from holdfast.events import (
 from holdfast.events.chain import head_after
 from holdfast.events.owed import TYPES as OWED_TYPES
 from holdfast.keys.heads import signed_event
-from holdfast.outbox.lookup import published
+from holdfast.outbox.lookup import hash_at, published
 from holdfast.outbox.spool import Spool, SpoolFull
 from holdfast.outbox.spool_reader import decode_line, open_spool, withdraw_first
 from holdfast.telemetry.spans import traceparent
 from holdfast.timing import wall_seconds
 
 ACK_TIMEOUT = 5.0
-OVERDUE = 2.0
-"""Seconds after which the next leader may have published an owed event."""
+OVERDUE = 60.0
+"""Age from which an owed event is looked up before it is sent. A search can wait for a dead
+server, so younger ones rely on the stream, which remembers ids for ten minutes."""
 BATCH_BYTES = 1024 * 1024
 COMPLAIN_AT = (1, 10, 100, 1000)
 BACKOFF = (0.1, 0.2, 0.5, 1.0, 2.0)
@@ -73,6 +74,7 @@ class Outbox:
         self._empty = asyncio.Event()
         self._full_logged = False
         self._read: tuple[Path, int] = (folder, 0)
+        self._inherited = self._spool.head.sequence
         self.note_owed: Callable[[str, bool], None] = lambda _event, _published: None
         """Is told the id of each owed event when it is spooled, and when it is published."""
         self._note_depth()
@@ -194,26 +196,21 @@ class Outbox:
                 await asyncio.sleep(BACKOFF[min(attempt, len(BACKOFF) - 1)])
                 attempt += 1
 
-    async def _store(self, envelope: Envelope, raw: bytes) -> bool:
-        """Whether the event's id was new to the stream, which remembers ids for ten minutes."""
+    async def _store(self, envelope: Envelope, raw: bytes) -> tuple[int, bool]:
         subject = subjects.event(event_token(envelope.type))
         headers = {"Nats-Msg-Id": envelope.id, "Content-Type": CONTENT_TYPE}
-        _, known = await jetstream.store(
-            self._bus, subject, raw, headers=headers, timeout=ACK_TIMEOUT
-        )
-        return not known
+        return await jetstream.store(self._bus, subject, raw, headers=headers, timeout=ACK_TIMEOUT)
 
     async def _store_owed(self, envelope: Envelope, raw: bytes) -> bool:
-        overdue = wall_seconds(envelope.time, clock.wall_time()) > OVERDUE
-        own = not (overdue and await _taken(self._bus, envelope))
-        if own and not await self._store(envelope, raw):
-            own = not await _taken(self._bus, envelope)
+        inherited = int(envelope.sequence) <= self._inherited
+        stored = None
+        if inherited or wall_seconds(envelope.time, clock.wall_time()) > OVERDUE:
+            stored = (await published(self._bus, [envelope])).get(envelope.id)
+        if stored is None:
+            sequence, known = await self._store(envelope, raw)
+            stored = await hash_at(self._bus, sequence, envelope) if known else None
         self.note_owed(envelope.id, True)
-        return own
-
-
-async def _taken(bus: Bus, envelope: Envelope) -> bool:
-    return (await published(bus, [envelope])).get(envelope.id, envelope.hash) != envelope.hash
+        return stored in (None, envelope.hash)
 
 
 def _signed(envelope: Envelope, raw: bytes, seed: Path) -> bytes:

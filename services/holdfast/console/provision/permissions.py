@@ -147,6 +147,7 @@ def _failover_decider(place: str) -> Grant:
             *_administer(VOLUMES_STREAM),
             *_administer(subjects.STATE_STREAM),
             f"$JS.API.STREAM.MSG.GET.{subjects.STATE_STREAM}",
+            f"$JS.API.STREAM.MSG.GET.{subjects.EVENT_STREAM}",
             *_write(subjects.STATES),
             f"$JS.API.CONSUMER.DURABLE.CREATE.{subjects.EVENT_STREAM}.{subjects.READER_CONSUMER}",
             *relay.REQUESTS,

@@ -69,9 +69,8 @@ def for_attaching() -> str:
         return why
     for module, node in (("fuse", "fuse"), ("loop", "loop*")):
         if not _load(module, node):
-            return installation(["modprobe"]) or (
-                f"the kernel module {module} is not available: see why `modprobe {module}` fails"
-            )
+            cure = installation(["modprobe"]) or f"see why `modprobe {module}` fails"
+            return f"the kernel module {module} is not available: {cure}"
     return "" if file.possible() else "/dev/fuse is not usable, or nbdfuse is not on the PATH"
 
 
