@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from holdfast.kinds.filesystem import notes
+from holdfast.kinds.filesystem import notes, unmounting
 from holdfast.kinds.filesystem.disk import LINKS, loops
 from holdfast.kinds.filesystem.kind import supported
 from holdfast.kinds.filesystem.section import FilesystemResource
@@ -342,6 +342,7 @@ def test_a_stop_leaves_another_disk_with_the_same_numbers_alone(tmp_path, device
     earlier = msgspec.structs.replace(note, mount=seen, medium="0")
     (notes.folder(task) / "mounted.json").write_bytes(msgspec.json.encode(earlier))
     with busy("sh", "-c", "echo; exec sleep 1d", where=other) as user:
+        unmounting._Ending(task).written_out(earlier)  # a stop that was waiting already
         it.ok("stop")
         assert user.poll() is None
     assert os.path.ismount(other)

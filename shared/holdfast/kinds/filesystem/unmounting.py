@@ -104,7 +104,8 @@ class _Ending:
 
         Who unmounts lazily leaves its users with a file system that is nowhere.
         """
-        while remains.busy(note):
+        # The note ends when another disk gets the number, which can happen during this wait.
+        while remains.busy(note) and notes.read(self._task):
             disk = remains.disk_of(note)
             if other := next((one for one in mounts.read() if one.device == disk), None):
                 raise Problem(f"{note.device} is mounted at {other.point}, too: unmount it there")
