@@ -46,7 +46,7 @@ class Row(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
     """A row's name begins with the place of the fault: owner, standby or witness."""
 
     names: str
-    """A pattern for the broken thing, in a line of `status` that also has the place and a cure."""
+    """A pattern for the broken thing, in a line of `status` that says where, and has a cure."""
     before: str = ""
     configure: str = ""
     """A script, and an addition to the cluster file, after which the cluster is still healthy."""
@@ -178,7 +178,8 @@ class Sweep:
             told = [one for one in self._messages if place.name in one and "resolved:" not in one]
             if told or after >= REPORTED_WITHIN:
                 wrong = self._status()["wrong"]
-                named = [one for one in wrong if place.name in one and re.search(row.names, one)]
+                there = [one for one in wrong if re.search(f"{place.name}|^resource/", one)]
+                named = [one for one in there if re.search(row.names, one)]
                 reported = bool(told) and any(map(_CURE.search, named))
                 if reported or after >= REPORTED_WITHIN:
                     return reported, f"after {after:.0f} s, status {wrong}, messages {told}"
