@@ -18,8 +18,8 @@ from holdfast.failover_decider.shell.voter import Voter
 from holdfast.fence_agents import program, secret_file
 from holdfast.fence_agents.metadata import FenceError
 from holdfast.local import ticks
-from holdfast.local.own_files import OwnFiles
 from holdfast.outbox.spool import SpoolError
+from holdfast.own_files import OwnFiles
 from holdfast.probes import ProbeName
 from holdfast.service import Runtime
 from holdfast.wire import Terms

@@ -13,10 +13,10 @@ from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.healthcheck import is_alive
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import ticks
-from holdfast.local.own_files import OwnFiles
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report, host_subject
+from holdfast.own_files import OwnFiles
 from holdfast.probes import ProbeName
 
 EVERY, DEADLINE = 5.0, 60.0
