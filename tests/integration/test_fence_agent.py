@@ -9,7 +9,7 @@ import pytest
 
 from holdfast import clock
 from holdfast.config.model import FenceDevice, Node
-from holdfast.failover_decider.core.messages import FenceDone, RunFence
+from holdfast.failover_decider.core.messages import CheckDevices, FenceDone, RunFence
 from holdfast.failover_decider.core.state import Cause, Fencing, Suspicion, initial
 from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
@@ -326,3 +326,12 @@ async def test_there_is_one_run_per_target_at_a_time(tmp_path: Path) -> None:
     second.cancel()
     await asyncio.wait([second], timeout=20.0)
     await until(lambda: gone(started()[1]), within=20.0)
+
+
+async def test_the_routine_check_reports_a_device_that_never_answers(tmp_path):
+    device = replace(Switch(tmp_path, status="exec sleep 60").device(), timeout=0.2)
+    done = []
+    runs = FenceRuns(replace(cluster(), nodes={"alpha": node(device)}), None, done.append)
+    ends = clock.monotonic() + device.timeout
+    await runs.check_node(CheckDevices(node="alpha", boot="b", not_after=ends))
+    assert [one.outcome for checked in done for one in checked.answers] == ["failed"]

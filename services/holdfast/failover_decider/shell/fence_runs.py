@@ -17,7 +17,13 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.nodes import early
 from holdfast.failover_decider.core.nodes.fencing import stands
 from holdfast.failover_decider.core.state import DeviceAnswer, State
-from holdfast.failover_decider.shell.fence_agent import MAX_DETAIL, FenceResult, check_each, fence
+from holdfast.failover_decider.shell.fence_agent import (
+    MAX_DETAIL,
+    FenceResult,
+    check_each,
+    fence,
+    label,
+)
 from holdfast.fence_agents.check import check_devices
 
 END_WITHIN = 10.0
@@ -137,10 +143,15 @@ class FenceRuns:
         try:
             async with asyncio.timeout(max(0.0, check.not_after - clock.monotonic())):
                 answers = await asyncio.shield(task)
-        except (TimeoutError, asyncio.CancelledError):
-            task.cancel()
-            await asyncio.wait([task], timeout=END_WITHIN)
+        except asyncio.CancelledError:
             return
+        except TimeoutError:
+            answers = tuple(
+                DeviceAnswer(label(one, check.node), "failed", "no answer within its `timeout`")
+                for one in self._cluster.nodes[check.node].fence
+            )
+        finally:
+            await _end(task)
         self._done(DevicesChecked(node=check.node, boot=check.boot, answers=answers))
 
     async def _poll_devices(self, check: CheckDevices) -> tuple[DeviceAnswer, ...]:
