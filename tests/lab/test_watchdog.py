@@ -37,7 +37,8 @@ def test_a_blacklisted_driver_is_loaded_again_after_a_reboot(tmp_path):
         standby.cut_power()
         standby.boot()
         storages.ISCSI.reach(standby, shop.storage)
-        standby.run("mkdir -p /run/modprobe.d; echo blacklist softdog >/run/modprobe.d/a.conf")
+        lines = "blacklist softdog\noptions softdog nowayout=0"
+        standby.run(f"mkdir -p /run/modprobe.d; echo '{lines}' >/run/modprobe.d/a.conf")
         standby.run("test ! -e /dev/watchdog1")
         shop.cluster.start(standby)
         shop.cluster.until(lambda now: all(one.lease_valid for one in now.nodes), "both are back")

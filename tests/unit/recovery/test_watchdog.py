@@ -255,3 +255,14 @@ def test_an_idle_node_reports_a_missing_device_and_arms_none_that_is_there():
     device.broken = True
     dog.tick(107.3, 101.0, owns=False)
     assert "broken" in dog.report().problem
+
+
+@pytest.mark.parametrize("broken", [False, True])
+def test_an_idle_node_tries_its_device_once(broken):
+    device = Counter()
+    device.broken = broken
+    dog = Watchdog(device, 6)
+    for now in range(100, 300):
+        dog.tick(now + 6.3, now, owns=False)
+    assert (dog.report().armed, bool(dog.report().problem)) == (False, broken)
+    assert len(device.words) == (0 if broken else 2)

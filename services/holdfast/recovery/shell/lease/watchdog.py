@@ -18,6 +18,8 @@ from typing import Protocol
 from holdfast.recovery.shell.lease.watchdog_device import Unstoppable, WatchdogError
 from holdfast.wire import WatchdogReport
 
+TRY_IDLE = 20.0
+"""An idle node tries its device once, this long after any countdown of an earlier process."""
 TRY_AGAIN = 10.0
 """Seconds until a watchdog that could not be armed is tried again."""
 JUST_BEFORE = 0.02
@@ -58,7 +60,7 @@ class Watchdog:
         self._unpetted = 0
         """Pets in a row that have failed."""
         self._problem = ""
-        self._again_at = 0.0
+        self._again_at = self._first_tick = 0.0
 
     def report(self) -> WatchdogReport | None:
         """What the pulse says of it; None without one."""
@@ -83,14 +85,16 @@ class Watchdog:
         """Pet while the lease outlasts the watchdog's time. `owns`: something may run here."""
         if self._device is None:
             return
+        self._first_tick = self._first_tick or now
+        untried = not self._again_at and now >= self._first_tick + self._longest + TRY_IDLE
         if self._unstoppable or (self._armed and valid_until - now >= self._timeout):
             self._pet()
         elif self._armed or valid_until - now < self._longest:
             return
-        elif now >= self._again_at and (owns or self._problem or not self._present()):
+        elif now >= self._again_at and (owns or untried or self._problem or not self._present()):
             self._open(now, idle=not owns)
             if not owns:
-                self.idle()  # it was only tried whether it can be armed again
+                self.idle()  # it was only tried whether it can be armed
 
     def last_pet(self, valid_until: float) -> float | None:
         """When to tick at the latest, for the watchdog to act at the end of the lease, no earlier.
