@@ -187,7 +187,7 @@ def acts_before_it_is_stored() -> Any:
 
     def write(turn: Any, view: Any, record: Any) -> None:
         real(turn, view, record)
-        writing._adopt(turn, turn.group(view.group), record, view.revision)
+        writing.adopt(turn, turn.group(view.group), record, view.revision)
 
     return patch.object(writing, "write", write)
 

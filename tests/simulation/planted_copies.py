@@ -63,10 +63,10 @@ def told_before_recorded() -> Any:
     """The data path leads before the record says so, which is written beside it."""
     real = role.Role._recorded
 
-    async def recorded(self: Any, epoch: int, *more: Any) -> Any:
+    async def recorded(self: Any, epoch: int, *more: Any, **named: Any) -> Any:
         async def write() -> None:
             with contextlib.suppress(HoldfastError):
-                await real(self, epoch, *more)
+                await real(self, epoch, *more, **named)
 
         record = self._record_store.record(self._volume)
         self.writing = asyncio.create_task(write())
@@ -131,7 +131,7 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "released_without_demoting": (257,),
     "copies_of_the_past_believed": (5,),
     "stored_generation_ignored": (5,),
-    "stopped_volume_stays_behind": (149,),
+    "stopped_volume_stays_behind": (1238,),
 }
 """Seeds at which they were found when this was written."""
 BUGS: list[Bug] = [
