@@ -104,3 +104,4 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, site, serving):
         finally:
             site.beta.run(mistake.undo)
         assert re.search(mistake.cause, " ".join(said.split())), said
+        rehearse(site, service, code=0)  # `status` fails until then

@@ -129,6 +129,7 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, shop):
         shop.standby.run(mistake.undo)
     print(said)  # noqa: T201
     assert re.search(mistake.cause, " ".join(said.split())), said
+    rehearse(shop, query(shop), code=0)  # `status` fails until then
 
 
 @pytest.mark.parametrize("end", ["kill", "power"])
