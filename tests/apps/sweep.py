@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.notifier.core.noise import RECOVERS_WITHIN
 from tests.apps.applications.postgresql import PostgreSQL
 from tests.apps.client import Client, lost
 from tests.apps.heavy_days import LargePostgreSQL
@@ -125,6 +126,7 @@ class Sweep:
             self._run(place, row.before)
             if row.configure:
                 self._configure(row.configure)
+                time.sleep(RECOVERS_WITHIN)  # the notifier is quiet after that maintenance
             self._messages.clear()
             self._run(place, row.script)
             addresses = {role: one.address() for role, one in places.items()}
