@@ -59,6 +59,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "watchdog": "",
         "machine": "the physical machine that it runs on, if it is a "
         "[virtual machine](virtual-nodes.md#name-the-machines)",
+        "distant": "the host is at a [second site](second-site.md): it has no vote, its copies are "
+        "asynchronous, and only an operator moves a group there",
         "never_paused": "your promise that this virtual machine is never paused, suspended or "
         "saved, so that [its watchdog counts](virtual-nodes.md#watchdogs)",
         "capacity": "limit on the total `load` of its groups, in a unit of your own; without it "
@@ -115,6 +117,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "resync_min_rate": "what a resync compares each second however busy the clients are, such "
         "as `100MiB`; default `64MiB`, or `resync_max_rate` if that is lower",
         "resync_max_rate": "the most that a resync compares each second; default `4GiB`",
+        "distant_lag": "what a rescue on a distant host may lose before people are notified; "
+        "default `1m`",
         "verify_every": "how often the copies are compared in the background: at least `1h`, or "
         "`never`; default `30d`, but `never` for a volume created before this key existed",
     },

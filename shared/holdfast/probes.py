@@ -292,6 +292,8 @@ class ProbeName(StrEnum):
         "The files of the node's copy are there and writable, and its disk has room for all of it.")
     KEPT_DATA = ("kept-data", "storage", "storage_replication", _KEPT,
         "The node keeps no data that a resync has replaced.")
+    DISTANT_LAG = ("distant-lag-<member>", "storage", "storage_replication", _RISK,
+        "A rescue on the distant member would lose no more than the volume's `distant_lag`.")
     SLOW_COPY = ("slow-copy-<member>", "storage", "storage_replication", _CAUSE,
         "The member's copy of a volume is not much slower than the others.")
     NEW_VOLUME = ("new-volume", "storage", "storage_replication", _FAULT,

@@ -41,6 +41,7 @@ from holdfast.local.stopping import end, unless_stopping, until_stopped
 from holdfast.local.threads import Loop
 from holdfast.outbox.outbox import Outbox
 from holdfast.outbox.spool import SpoolError
+from holdfast.rescue import runtime as standalone
 from holdfast.telemetry.collectors import collectors
 from holdfast.timing import PROFILES, Timing
 
@@ -188,12 +189,20 @@ class Runtime:
         self.emit(rejected, entity=service_entity(self.place, self.service))
 
 
-def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = False) -> NoReturn:
+def run(
+    service: str,
+    main: Main,
+    *,
+    before_bus: bool = False,
+    on_hosts: bool = False,
+    rescued: standalone.Main | None = None,
+) -> NoReturn:
     """Run a service to its end. Exit codes: 0 orderly, 1 crash, 2 configuration or environment.
 
     `before_bus`: main does not wait until the bus is connected (it awaits `rt.bus.ready` where it
     must), because something has to happen in time whether or not there is a bus.
     `on_hosts`: it has nothing to do on a witness.
+    `rescued`: runs in place of `main` while the place has left its cluster for a rescue.
     A cluster file that cannot be used counts only if there never was one that could.
     """
     gc.freeze()  # what was imported stays, so no collection needs to scan it
@@ -201,6 +210,9 @@ def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = 
     log_to_stderr(settings)
     try:
         with StateFolder(settings.state / service) as folder:
+            if rescued and (mark := standalone.mark_of(settings)):
+                with asyncio.Runner(loop_factory=Loop) as runner:
+                    sys.exit(runner.run(standalone.serve(settings, mark, rescued)))
             config = in_use(
                 settings.config,
                 settings.place,
@@ -209,7 +221,11 @@ def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = 
                 home=home_of(settings),
             )
             with asyncio.Runner(loop_factory=Loop) as runner:
-                code = runner.run(_serve(settings, config, folder, main, before_bus=before_bus))
+                code = runner.run(
+                    _serve(
+                        settings, config, folder, main, before_bus=before_bus, leaves=bool(rescued)
+                    )
+                )
     except HoldfastError as error:
         _log.critical("cannot start: %s", error)
         code = 2
@@ -217,13 +233,22 @@ def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = 
 
 
 async def _serve(
-    settings: Settings, config: InUse, folder: StateFolder, main: Main, *, before_bus: bool
+    settings: Settings,
+    config: InUse,
+    folder: StateFolder,
+    main: Main,
+    *,
+    before_bus: bool,
+    leaves: bool = False,
 ) -> int:
     rt = Runtime(settings, config, folder)
     Heartbeat(rt.timing.frozen_after).start()
     loop = asyncio.get_running_loop()
     for signum in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signum, rt.end)
+    if leaves:
+        marked = rt.spawn(standalone.until_changed(settings, None), "rescue")
+        marked.add_done_callback(lambda _: rt.stopping.set())
     outbox = rt.spawn(rt.outbox.run(), "outbox")
     rt.spawn(rt.bus.leader_changes.follow(), "leaders of streams")
     dial = functools.partial(bus_of, rt.cluster, rt.place, rt.service, rt.secrets)

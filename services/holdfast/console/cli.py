@@ -84,6 +84,18 @@ _COMMANDS = {
         "Back up the configuration, the keys and the record.",
     ),
     "restore": ("holdfast.console.commands.backup:restore", "Unpack a backup."),
+    "replace": (
+        "holdfast.console.commands.replace:replace",
+        "Give a place a new machine, disk or address.",
+    ),
+    "rescue": (
+        "holdfast.console.commands.rescue:rescue",
+        "Run a group on this host when its cluster is gone.",
+    ),
+    "rebuild": (
+        "holdfast.console.commands.rebuild:rebuild",
+        "Make a whole cluster again after a rescue, or without its keys.",
+    ),
     "doctor": (
         "holdfast.console.commands.doctor:doctor",
         "Check the cluster, or blank hosts, for mistakes.",

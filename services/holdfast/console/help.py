@@ -11,6 +11,7 @@ TASKS = {
     "Change what is protected": "protect unprotect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",
     "Install and keep": "init deploy join upgrade backup restore bus-config completion",
+    "After a loss": "replace rescue rebuild",
     "People and keys": "operator keys",
     "Try it on this machine": "demo up down host",
     "This program": "--help --version",

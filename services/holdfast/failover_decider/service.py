@@ -6,6 +6,8 @@ import logging
 from datetime import UTC, datetime
 from typing import Any
 
+from msgspec import UNSET
+
 from holdfast import clock
 from holdfast.applied.cluster_file import Watched
 from holdfast.bus import relay, reserved, subjects
@@ -35,7 +37,7 @@ from holdfast.failover_decider.core.rules.planned import open_windows, stopped_b
 from holdfast.failover_decider.core.state import initial
 from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
-from holdfast.failover_decider.shell import owed_events, pace, publisher
+from holdfast.failover_decider.shell import owed_events, pace, publisher, rescues
 from holdfast.failover_decider.shell.admin import Admin
 from holdfast.failover_decider.shell.buckets import (
     BucketMemory,
@@ -59,7 +61,10 @@ from holdfast.local import ticks
 from holdfast.outbox.spool import SpoolError
 from holdfast.overrides import Overrides
 from holdfast.probes import ProbeName
+from holdfast.rescue import notices
+from holdfast.rescue.mark import rebuilt
 from holdfast.service import Runtime
+from holdfast.structs import replace
 from holdfast.timing import PROFILES
 from holdfast.wire import Pulse
 from holdfast.wire.inspections import Inspection
@@ -82,6 +87,10 @@ class Decider:
             runtime.boot,
             clock.monotonic(),
             runtime.configuration,
+        )
+        self._rebuilt = rebuilt(runtime.secrets)
+        self._state = replace(
+            self._state, may_lead_until=0.0, rebuilt_at=self._rebuilt.epoch or UNSET
         )
         self._records: dict[str, RecordSeen] = {}
         """The newest of each group, also of those that the cluster file does not have."""
@@ -183,6 +192,10 @@ class Decider:
         self._rt.spawn(self._buckets.remember(), "buckets")
         self._rt.spawn(self._publisher.run(), "standings")
         rt = self._rt
+        asking = rescues.watch(rt, lambda: self._state, self._voter.ask_others, self.feed)
+        rt.spawn(asking, "rescues")
+        addresses = rt.cluster.places()[rt.place].all_addresses() if self._rebuilt.notices else []
+        rt.spawn(notices.serve(addresses, self._rebuilt.notices), "notices")
         rt.spawn(owed_events.run(rt, self._debts, lambda: self._state.leading), "owed events")
         rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
         checks = SelfChecks(rt, self._voter, lambda: self._state)

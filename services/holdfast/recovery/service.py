@@ -175,7 +175,7 @@ class Recovery:
         self._leaving = Leaving(rt, self._actors, self._emitter.emit, self._reporter.changed.set)
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
-        self._roles = Roles(rt, self._actors, self._lease, self._emitter)
+        self._roles = Roles(rt, self._actors, lambda: self._lease.tenure.held, self._emitter)
         self._domains = Domains(rt.place, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._questions = Questions(rt, self._actors, self._releases.pending)

@@ -1,6 +1,7 @@
 """`python -m holdfast.storage_replication`."""
 
 from holdfast.service import run
+from holdfast.storage_replication import rescue
 from holdfast.storage_replication.service import main
 
-run("storage_replication", main, on_hosts=True)
+run("storage_replication", main, on_hosts=True, rescued=rescue.main)

@@ -30,19 +30,28 @@ def urls(cluster: ClusterFile, *, tls: bool) -> list[str]:
 
 
 def path_of(
-    cluster: ClusterFile, place: str, service: str, secrets: Path, *, to: str, network: str
+    cluster: ClusterFile,
+    place: str,
+    service: str,
+    secrets: Path,
+    *,
+    to: str,
+    network: str,
+    bound: bool = True,
 ) -> Bus:
     """A direct connection to one other place's nats-server over one network.
 
-    It leaves from our address in that network. Not yet connected. Raises CredentialsMissing.
+    If `bound`, it leaves from our address there. Not yet connected. Raises CredentialsMissing.
     """
-    local = cluster.places()[place].address_in(network)
+    local = cluster.places()[place].address_in(network) if bound else None
     return _bus(cluster, place, service, secrets, [(to, network)], local)
 
 
 def _servers(cluster: ClusterFile, place: str) -> list[tuple[str, str]]:
     """Place and network of each server, in the order in which one at `place` tries them."""
-    places = cluster.places()
+    # Leases and records of the main site must not depend on the link to another site.
+    distant = cluster.distant()
+    places = [name for name in cluster.places() if name == place or name not in distant]
     ordered = [place, *(name for name in places if name != place)] if place in places else places
     servers = [(name, cluster.network_names()[0]) for name in ordered]
     return servers + [

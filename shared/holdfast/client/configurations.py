@@ -8,7 +8,7 @@ import msgspec
 from holdfast.applied.signed import NotApplicable, digest, unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.client.connection import Unreachable
+from holdfast.client.connection import Unreachable, asking_subject
 from holdfast.client.leader import read_status
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
@@ -110,7 +110,7 @@ async def fetch_operators(bus: Bus) -> Operators | None:
 
 async def _request(bus: Bus, request: ConfigurationRequest) -> ConfigurationReply | Refused:
     """Asked again while nobody can answer yet: it changes nothing. Raises Unreachable."""
-    deadline, subject = monotonic() + ANSWERED_WITHIN, subjects.admin("decider")
+    deadline, subject = monotonic() + ANSWERED_WITHIN, asking_subject(bus)
     while True:
         try:
             reply: ConfigurationReply | Refused = await bus.request(

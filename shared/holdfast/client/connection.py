@@ -1,7 +1,9 @@
 """Finds the cluster that a command is about, and connects to its bus with the operator's keys."""
 
 import asyncio
+import contextlib
 import os
+import re
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -13,6 +15,7 @@ import msgspec
 from cyclopts import Parameter
 
 from holdfast.applied.cluster_file import recall
+from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending, expired
 from holdfast.bus.credentials import bus_of
@@ -22,10 +25,12 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
+from holdfast.local import image
 
 CLUSTER_FILE = "cluster.json"
 CONNECT_TIMEOUT = 5.0
 PLACE = Path("/etc/holdfast")
+DECIDER = "failover_decider"
 
 
 class NoCluster(HoldfastError):
@@ -90,6 +95,12 @@ async def connect(
     return bus
 
 
+def asking_subject(bus: Bus) -> str:
+    """Where this connection may ask the leader a question."""
+    of_a_place = isinstance(bus, Bus) and bus.inbox.startswith(f"_INBOX_{DECIDER}_")
+    return subjects.admin("inspect" if of_a_place else "decider")
+
+
 def _why(error: Exception | None) -> str:
     """What came of the last attempt to connect."""
     if error is None or isinstance(error, TimeoutError):
@@ -126,15 +137,20 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
 
     cluster: ClusterFile
     secrets: Path
+    place: str = ""
+    """If set, `secrets` is this place's own folder, and its decider's key is used to read."""
 
     async def connect(self) -> Bus:
         """The bus as the operator. Raises HoldfastError."""
-        return await connect(self.cluster, self.secrets, "operator", timeout=CONNECT_TIMEOUT)
+        user, keys = (f"{DECIDER}@{self.place}", self.secrets) if self.place else ("operator", None)
+        return await connect(self.cluster, self.secrets, user, timeout=CONNECT_TIMEOUT, keys=keys)
 
 
 def state_folder(state: Path | None) -> Path:
     """The state folder meant: the option, else $HOLDFAST_HOME, else `.holdfast` here."""
-    return (state or Path(os.environ.get("HOLDFAST_HOME", ".holdfast"))).absolute()
+    folder = (state or Path(os.environ.get("HOLDFAST_HOME", ".holdfast"))).absolute()
+    restored = os.access(folder / "secrets/cluster.toml", os.F_OK)
+    return folder / "secrets" if restored and not (folder / CLUSTER_FILE).exists() else folder
 
 
 @Parameter(name="*")
@@ -169,12 +185,30 @@ class Which:
                 if os.access(keys / "operator", os.R_OK):
                     cluster = _usable(config or home / "cluster.toml", _local_folders())
                     return Target(cluster=cluster, secrets=secrets or keys)
+            if len(homes) > 1 and (here := this_place()):
+                raise NoCluster(
+                    "this user has no operator's key here",
+                    place=here["PLACE"],
+                    cure="run this as root, or give the folder of `holdfast init` with --state. If "
+                    "that folder is lost, run `holdfast restore` or `holdfast rebuild`",
+                )
         local = read_local_state(folder)
         kept = (folder / "places").glob("*/*")
         return Target(
             cluster=_usable(config or Path(local.config), kept),
             secrets=secrets or Path(local.secrets),
         )
+
+    def to_read(self) -> Target:
+        """As `find`. Root on a place needs no operator's key to read. Raises HoldfastError."""
+        try:
+            return self.find()
+        except NoCluster:
+            here = {} if self != Which() or _named("HOME") else this_place()
+            if not (here and os.access(Path(here["SECRETS"], f"{DECIDER}.nk"), os.R_OK)):
+                raise
+        cluster = recall(Path(here["STATE"], DECIDER)) or load(here["CONFIG"])
+        return Target(cluster=cluster, secrets=Path(here["SECRETS"]), place=here["PLACE"])
 
     async def connect(self) -> Bus:
         """The cluster's bus as the operator. Raises HoldfastError."""
@@ -183,6 +217,24 @@ class Which:
 
 DEFAULT_CLUSTER = Which()
 """The cluster that was started from the usual folder."""
+
+
+def this_place() -> dict[str, str]:
+    """The services' variables: a container has them, and systemd reads them from a file."""
+    text = ""
+    with contextlib.suppress(OSError):
+        text = (PLACE / "place.env").read_text(errors="replace")
+    names = ("CONFIG", "PLACE", "STATE", "SECRETS")
+    in_file = dict(re.findall(r'^HOLDFAST_(\w+)="?([^"\n]*)', text, re.MULTILINE))
+    of_compose = {"CONFIG": f"{PLACE}/cluster.toml", "SECRETS": f"{PLACE}/secrets"}
+    with contextlib.suppress(OSError):  # the console of a Compose bundle has the state mounted
+        of_compose |= dict(re.findall(r"(?m)^(PLACE)=(.+)", (PLACE / ".env").read_text("utf-8")))
+        of_compose["STATE"] = str(image.STATE)
+    of_process = {name: os.environ.get(f"HOLDFAST_{name}", "") for name in names}
+    for found in (of_process, in_file, of_compose):
+        if all(found.get(name) for name in names):
+            return found
+    return {}
 
 
 def _named(what: str) -> Path | None:

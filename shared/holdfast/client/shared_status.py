@@ -8,8 +8,8 @@ import contextlib
 import math
 from collections.abc import Iterator
 
-from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.connection import asking_subject
 from holdfast.clock import monotonic
 from holdfast.wire import StatusReply, StatusRequest
 
@@ -34,7 +34,7 @@ class SharedStatus:
             if self._asked_at <= began:
                 gap = min(LONGEST_GAP, GAP_PER_READER * (self.readers - 1))
                 await asyncio.sleep(max(0.0, self._asked_at + gap - monotonic()))
-                asked_at, subject = monotonic(), subjects.admin("decider")
+                asked_at, subject = monotonic(), asking_subject(self._bus)
                 try:
                     self._answer = await self._bus.request(
                         subject, self._request, StatusReply, timeout=timeout

@@ -38,3 +38,11 @@ def _visible(segment: Segment) -> Segment:
     """Holdfast prints no links, so a link comes from markup in somebody's text."""
     style = segment.style
     return Segment(visible(segment.text), style.update_link() if style and style.link else style)
+
+
+def confirmed(console: Console, question: str) -> bool:
+    """Whether the operator answers yes."""
+    try:
+        return console.input(f"{question} (y/N) ").strip().lower() in ("y", "yes")
+    except EOFError:
+        return False

@@ -1,7 +1,9 @@
 """Volumes as operators see them. Pure."""
 
+import math
 from collections.abc import Iterator
 
+from msgspec import UNSET
 from rich.markup import escape
 
 from holdfast.client.tables import Table
@@ -100,6 +102,8 @@ def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
             yield f"mounted through {copy.attached_by}"
     if seen is None:
         return
+    if seen.rescue_loses is not UNSET:
+        yield f"a rescue there would lose the last {math.ceil(seen.rescue_loses)} s"
     if not seen.connected:
         yield "not connected" + (f": {seen.problem}" if seen.problem else "")
     elif seen.silent:

@@ -9,6 +9,7 @@
 from collections.abc import Mapping
 
 import msgspec
+from msgspec import UNSET
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
@@ -69,6 +70,8 @@ def fixed(old: ClusterFile, new: ClusterFile) -> list[Problem]:
 def _problem(key: Key) -> Problem:
     name = ".".join(key)
     way = _WAYS.get(name) or _WAYS["networks" if key[2:] == ("addresses",) else key[0]]
+    if key[0] == "nodes" and key[2:] == ("address",):
+        way = f"use `holdfast replace {key[1]}=ADDRESS`"
     return Problem(key=name, problem="cannot be changed by a new configuration", cure=way)
 
 
@@ -92,10 +95,11 @@ def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, o
         found["cluster.group_port"] = cluster.cluster.group_port
         found[f"nodes.{place}.watchdog"] = node.watchdog
     elif service == "storage_replication" and node is not None:
+        found["nodes.*.distant"] = cluster.distant()
         for name, volume in cluster.volumes.items():
             if isinstance(volume, ReplicatedVolume):
                 found[f"volumes.{name}"] = msgspec.structs.replace(
-                    volume, size="", nbd_clients=msgspec.UNSET, verify_every=msgspec.UNSET
+                    volume, size="", nbd_clients=UNSET, verify_every=UNSET, distant_lag=UNSET
                 )
             elif isinstance(volume, NasVolume):  # its mount options depend on the fencing
                 found[f"volumes.{name}"] = volume, bool(node.fence or node.watchdog)

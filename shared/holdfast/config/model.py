@@ -196,6 +196,7 @@ class Node(_Place, frozen=True, kw_only=True):
     failures_window: Period = 3600.0
     quarantine: Period | None = None
     never_paused: bool | UnsetType = UNSET
+    distant: bool | UnsetType = UNSET
 
     def fence_levels(self) -> list[list[FenceDevice]]:
         """The devices in the order of their use: those of a level only prove something together.
@@ -310,6 +311,15 @@ class ClusterFile(Section, frozen=True, kw_only=True):
     def places(self) -> dict[str, Node | Witness]:
         """Every place with a nats-server, hosts first, in the file's order."""
         return {**self.nodes, **self.witnesses}
+
+    def distant(self) -> list[str]:
+        """The hosts at another site."""
+        return [name for name, node in self.nodes.items() if node.distant]
+
+    def distant_from(self, place: str) -> list[str]:
+        """The hosts that `place` reaches only over a link between sites."""
+        distant = self.distant()
+        return [name for name in self.nodes if name != place] if place in distant else distant
 
     def network_names(self) -> list[str]:
         """Every network between the places, the primary first; most clusters have only that."""

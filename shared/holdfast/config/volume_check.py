@@ -20,6 +20,7 @@ from holdfast.config.volumes import (
     VolumeMember,
     size_in_bytes,
 )
+from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import Fault
 from holdfast.parsing import durations, sizes
@@ -210,6 +211,28 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
     yield from _mounted(cluster)
     yield from _clients(cluster)
     yield from _comparisons(cluster)
+    yield from _distant(cluster)
+
+
+def _distant(cluster: ClusterFile) -> Iterator[Problem]:
+    distant = cluster.distant()
+    for node in (one for one in distant if one in cluster.cluster.all_voters()):
+        cure = "give its vote to a place at the main site: `holdfast voters set`"
+        yield Problem(key=f"nodes.{node}.distant", problem="such a host has no vote", cure=cure)
+    for name, volume in replicated(cluster).items():
+        if volume.mode == "async" and volume.members.keys() & distant:
+            problem = "a volume with a distant copy is synchronous within the main site"
+            cure = "remove `mode` and `max_lag`: the distant copy is always asynchronous"
+            yield Problem(key=f"volumes.{name}.mode", problem=problem, cure=cure)
+    for name, group in cluster.groups.items():
+        for key, resource in group.resources.items():
+            others = resource.address_on or {} if isinstance(resource, AddressResource) else {}
+            for node in others.keys() - group.nodes:
+                yield Problem(
+                    key=f"groups.{name}.resources.{key}.address_on.{node}",
+                    problem=f"`{node}` is not among the group's `nodes`",
+                    cure=did_you_mean(node, group.nodes),
+                )
 
 
 def _comparisons(cluster: ClusterFile) -> Iterator[Problem]:

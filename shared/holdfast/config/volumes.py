@@ -135,6 +135,7 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
     resync_max_rate: Rate | UnsetType = UNSET
     verify_every: VerifyPeriod | UnsetType = UNSET
     """Seconds; 0: never. UNSET: the volume's record has the default."""
+    distant_lag: Positive | UnsetType = UNSET
 
     def resync_rates(self, default_min: int, default_max: int) -> tuple[int, int]:
         """Bytes a second, at least and at most. A default yields to the key that is set."""

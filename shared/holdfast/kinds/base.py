@@ -73,6 +73,8 @@ class RunAction(msgspec.Struct, frozen=True):
     """The live migration that it belongs to. A start without one takes over no arrival."""
     peer: str = ""
     """The node at the other end of that migration."""
+    leaves_site: bool = False
+    """Of a stop: the group is to start at another site."""
 
 
 class Spawned(msgspec.Struct, frozen=True):

@@ -8,6 +8,7 @@ from holdfast.bus.bus import Bus
 from holdfast.config.model import ClusterFile
 from holdfast.kinds.base import Host, Spawned
 from holdfast.kinds.section import ResourceSection
+from holdfast.rescue.orders import StorageSocket
 from holdfast.workloads.deadman import DeadMan
 
 
@@ -20,7 +21,7 @@ class Site(Host):
     dead_man: DeadMan
     spawned: Callable[[Spawned], None]
     """Tells the journal of a new process."""
-    bus: Bus
+    bus: Bus | StorageSocket
     volumes: Mapping[str, str]
     """The socket or device of each volume that this node has."""
     in_maintenance: Callable[[], bool] = lambda: False

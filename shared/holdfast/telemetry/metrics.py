@@ -169,6 +169,14 @@ METRICS = (
         "age of the oldest such write",
     ),
     Metric(
+        "holdfast.volume.rescue.loss",
+        "gauge",
+        "s",
+        (VOLUME, MEMBER),
+        "storage_replication",
+        "the time whose writes a rescue on a distant member would lose",
+    ),
+    Metric(
         "holdfast.volume.resync",
         "gauge",
         "By",

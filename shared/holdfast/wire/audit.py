@@ -1,6 +1,6 @@
 """What `holdfast audit` asks of one place's notifier, on `ha.admin.audit-<place>`."""
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
@@ -52,6 +52,13 @@ class LossRequest(Change, frozen=True, kw_only=True, tag="acknowledge_loss"):
     """The `loss` of each finding."""
     ends: Annotated[list[Head], Meta(max_length=MOST_LOSSES)] = []
     """Of what is left of the chains. The audit demands them from now on, so no loss can grow."""
+
+
+class DisasterRequest(Change, frozen=True, kw_only=True, tag="disaster"):
+    """Records a command that worked beside the bus. Nothing else happens."""
+
+    command: Literal["replace", "rescue", "rebuild"]
+    arguments: Annotated[dict[Name, Reason], Meta(max_length=8)]
 
 
 class LossRecorded(Message, frozen=True, kw_only=True, tag="loss_recorded"):

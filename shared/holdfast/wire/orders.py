@@ -44,6 +44,8 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     handover: bool | UnsetType = UNSET
     """Of a stop: a start on another node follows. Set only for groups that use it, so that older
     journals replay unchanged."""
+    leaves_site: bool | UnsetType = UNSET
+    """Of a stop: a start at another site follows, whose copies must get everything first."""
     unrestored: Annotated[list[ResourceName], Meta(max_length=64)] | UnsetType = UNSET
     """Of a start: services in guests that the group has moved for. No second move follows."""
     rearm: bool | UnsetType = UNSET
@@ -176,6 +178,8 @@ class VolumeOrder(Message, frozen=True, kw_only=True, tag="volume_order"):
     cause: EventId
     move: IntentId | UnsetType = UNSET
     """A live migration. Only an activation for the same move keeps the clients of `receive`."""
+    drain: Annotated[float, Meta(ge=0)] | UnsetType = UNSET
+    """Of a release: the seconds that copies at another site have to get everything."""
 
 
 class Acknowledged(Message, frozen=True, kw_only=True, tag="acknowledged"):

@@ -54,6 +54,10 @@ class MemberPulse(msgspec.Struct, frozen=True, kw_only=True):
     resync: Comparing | None = None
     verify: Comparing | None = None
     problem: Text = ""
+    complete_at: Text | msgspec.UnsetType = msgspec.UNSET
+    """Of a member at another site: the wall time up to which it has every write."""
+    rescue_loses: float | msgspec.UnsetType = msgspec.UNSET
+    """The seconds since then."""
 
 
 class BlankCopy(msgspec.Struct, frozen=True, kw_only=True):
@@ -201,9 +205,12 @@ class CreateVolume(_VolumeRequest, frozen=True, kw_only=True, tag="create_volume
 
 
 class ChangeMember(_VolumeRequest, frozen=True, kw_only=True, tag="change_member"):
-    """Add a member that the cluster file names, or remove one. Asked of the primary's node."""
+    """Add a member that the cluster file names, or remove one. Asked of the primary's node.
 
-    action: Literal["add", "remove"]
+    `renew` is asked of the member itself, and begins a fresh copy if its own is lost.
+    """
+
+    action: Literal["add", "remove", "renew"]
     member: NodeName
     overwrite: bool = False
     """As in `CreateVolume`."""

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from holdfast.client.connection import state_folder
 from holdfast.console.commands.backup import restore
 from holdfast.console.provision.backup import MANIFEST, BadBackup, Manifest, read, save
 from holdfast.errors import HoldfastError
@@ -51,7 +52,9 @@ def test_everything_comes_back_and_only_its_owner_may_read_it(file: Path, tmp_pa
     assert file.stat().st_mode & 0o777 == 0o600
     out = tmp_path / "out"
     assert restore(file, out=out) == 0
-    assert under(out) == {**FILES, "record.jsonl": EVENTS}
+    beside_keys = {"secrets/cluster.toml": FILES["cluster.toml"]}
+    assert under(out) == {**FILES, **beside_keys, "record.jsonl": EVENTS}
+    assert state_folder(out) == state_folder(out / "secrets") == out / "secrets"
     assert (out / "secrets/alpha/monitor.nk").stat().st_mode & 0o777 == 0o600
     assert restore(file, out=out) == 0, "again: all is as it should be"
 

@@ -1,5 +1,6 @@
 """`holdfast backup`, `holdfast restore`: one file with what a lost place or cluster needs."""
 
+import shlex
 import tempfile
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -18,6 +19,8 @@ from holdfast.client.leader import LEADER_WITHIN, status_where
 from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.console.config.verified import Verifier, trusted
+from holdfast.console.deploy import custody
+from holdfast.console.deploy.home import SETTINGS
 from holdfast.console.provision.backup import (
     CLUSTER,
     CONFIGURATIONS,
@@ -38,6 +41,7 @@ from holdfast.errors import HoldfastError
 from holdfast.history.event_log import extent, read_stream
 from holdfast.keys import operators, pins
 from holdfast.local.disk_reserve import require_near_state
+from holdfast.rescue.mark import REBUILT
 from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"
@@ -119,13 +123,19 @@ async def _saved(bus: Bus, where: Target, file: Path, event_log: Path) -> Manife
         events=await _write_event_log(bus, event_log),
     )
     save(file, manifest, files, event_log)
+    custody.note_backup(where.secrets)
     return manifest
 
 
 def _keys(cluster: ClusterFile, secrets: Path) -> dict[str, bytes]:
     """What `holdfast init` made and the channels' files, and nothing else. Raises HoldfastError."""
     found = [secrets / name for name in (REGISTER, ROUTE_TOKEN, operators.FILE, SIGNER)]
-    found += [secrets / pins.FILE, secrets / pins.SYSTEM_TOKEN]
+    found += [
+        secrets / pins.FILE,
+        secrets / pins.SYSTEM_TOKEN,
+        secrets / SETTINGS,
+        secrets / REBUILT,
+    ]
     for owner in (*cluster.places(), *PEOPLE, AUTHORITY):
         found += sorted((secrets / owner).glob("[!.]*"))
     of_channels = sorted((secrets / channel_files.FOLDER).glob("*"))
@@ -215,7 +225,8 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
 
 
 def _everything(found: Backup) -> dict[str, bytes]:
-    return found.files
+    """With the cluster file beside the keys, too, as in the folder of `holdfast init`."""
+    return found.files | {SECRETS + CLUSTER: found.files[CLUSTER]}
 
 
 def _of_place(found: Backup, place: str, file: Path) -> dict[str, bytes]:
@@ -269,7 +280,8 @@ def _show_next_steps(manifest: Manifest, out: Path, place: str | None) -> None:
             "state folders (docs/manual-setup.md, from step 3 on)"
         )
         return
-    console.print("To set the cluster up again: `Back up and restore` in docs/operate.md")
+    state = f"--state {shlex.quote(str(out))}"
+    console.print(Text(f"Give it to any command with `{state}`: see docs/disaster.md"))
     if manifest.stopped:
         names = ", ".join(manifest.stopped)
         console.print(

@@ -18,7 +18,7 @@ from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.leader import status_where
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, confirmed
 from holdfast.config import ClusterFile
 from holdfast.console.commands.config_history import fetch_revision
 from holdfast.console.commands.config_plan import Prepared, prepare, show
@@ -283,14 +283,6 @@ def need_terminal(*, yes: bool) -> None:
             place="standard input",
             cure="review `holdfast config plan`, then add --yes",
         )
-
-
-def confirmed(console: Console, question: str) -> bool:
-    """Whether the operator answers yes."""
-    try:
-        return console.input(f"{question} (y/N) ").strip().lower() in ("y", "yes")
-    except EOFError:
-        return False
 
 
 async def edit(

@@ -10,7 +10,7 @@ from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
-from holdfast.console.deploy import acceptance, containers, installer, key_steps, machine
+from holdfast.console.deploy import acceptance, containers, custody, installer, key_steps, machine
 from holdfast.console.deploy.bundle import parsed, read
 from holdfast.console.deploy.drivers import Steps
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
@@ -49,6 +49,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
             await rollout.prepare(running=False)
             await rollout.start(rollout.places)
         await rollout.finish()
+        custody.warn(rollout.home.path)
     return 0
 
 

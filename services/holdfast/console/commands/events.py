@@ -65,7 +65,7 @@ async def events(
         sys.stderr.write(
             f"--since {since}: that time is in the future, so there is nothing to show\n"
         )
-    bus = await which.connect()
+    bus = await which.to_read().connect()
     try:
         live = Live(bus)
         if follow:

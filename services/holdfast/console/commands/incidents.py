@@ -50,7 +50,7 @@ async def incidents(
     """
     now = datetime.now(UTC)
     start = arguments.parse_since(since, now) if since else now - DEFAULT_SINCE
-    bus = await which.connect()
+    bus = await which.to_read().connect()
     try:
         found = [envelope async for raw in replay(bus, start) if (envelope := _decoded(raw))]
     finally:
@@ -118,7 +118,7 @@ async def explain_incident(
         Columns to use: default those of the terminal.
     """
     console = Console(highlight=False, width=width, force_terminal=True if width else None)
-    events, telemetry = await _read(which.find())
+    events, telemetry = await _read(which.to_read())
     found = why.explain(events, wanted)
     now = why.current_state(events, found)
     if json:

@@ -7,8 +7,8 @@ from cyclopts import Parameter
 
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
-from holdfast.console.commands.config_apply import Yes, confirmed
+from holdfast.client.terminal import Console, confirmed
+from holdfast.console.commands.config_apply import Yes
 from holdfast.console.deploy.running import report
 from holdfast.console.keys import distribution
 from holdfast.console.keys.distribution import KeyFolder

@@ -33,6 +33,7 @@ async def add_node(
     /,
     *,
     fencing: Fencing = NO_FENCING,
+    distant: bool = False,
     options: Options = USUAL,
 ) -> int:
     """Add a host without a vote. The other places are restarted one at a time; groups keep running.
@@ -44,11 +45,14 @@ async def add_node(
     package
         The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
         the package.
+    distant
+        The host is at a second site: its copies are asynchronous, and it never takes over by
+        itself.
     """
     name, address = cluster_file.pair(node, "NODE")
     async with begin(options, f"node add {name}", package) as rollout:
         in_use = await rollout.in_use()
-        rollout.text = cluster_file.with_node(in_use, name, address, fencing)
+        rollout.text = cluster_file.with_node(in_use, name, address, fencing, distant=distant)
         await _add(rollout, in_use, name)
     report(f"To let a group run on {name}, add it to the group's `nodes`: holdfast config edit")
     return 0
@@ -112,7 +116,7 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
         if node not in parsed(in_use).places() | parsed(rollout.text).places():
             cure = f"one of: {', '.join(parsed(in_use).places())}"
             raise HoldfastError("there is no such place", place=node, cure=cure)
-        await _require_empty(rollout, node)
+        await require_empty(rollout, node)
         rollout.text = cluster_file.without_node(in_use, node)
         cluster.absent.add(node)
         await rollout.survey()
@@ -124,11 +128,11 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
             await cluster.settled()
             if node in parsed(in_use).nodes:
                 await cluster.begin_maintenance(node, UNFENCED_FOR)
-            await _require_empty(rollout, node)
-            await _retire(rollout, in_use, node, options, gone=gone)
+            await require_empty(rollout, node)
+            await retire(rollout, in_use, node, options, gone=gone)
         rollout.home.take_operator_key(node, exposed=gone)
         shutting_out.forget(rollout.home.path, node)
-        await _tell_others(rollout, node)
+        await tell_others(rollout, node)
         await rollout.change()
         await cluster.release(node)
         await rollout.finish()
@@ -181,7 +185,7 @@ async def replace_witness(
             if gone:
                 rollout.home.take_operator_key(name, exposed=True)
             shutting_out.give_new_keys(folder, parsed(rollout.text), name)
-            await _tell_others(rollout, name)
+            await tell_others(rollout, name)
         await rollout.change()
         await rollout.finish()
         shutting_out.note_move(folder, name, None)
@@ -197,10 +201,10 @@ async def _retire_witness(
     cluster.absent.add(name)
     await cluster.settled()
     await cluster.move_leader_off(name, parsed(rollout.text))
-    await _retire(rollout, text, name, options, gone=gone)
+    await retire(rollout, text, name, options, gone=gone)
 
 
-async def _tell_others(rollout: Rollout, name: str) -> None:
+async def tell_others(rollout: Rollout, name: str) -> None:
     """At once: the restarts take minutes, and may fail."""
     await rollout.install_keys([one for one in rollout.places if one.name != name and one.runs])
 
@@ -214,7 +218,7 @@ def _tell_what_remains(rollout: Rollout, text: str, name: str, *, gone: bool) ->
             report(gap, style="yellow")
 
 
-async def _require_empty(rollout: Rollout, node: str) -> None:
+async def require_empty(rollout: Rollout, node: str) -> None:
     if groups := owned(await (await rollout.cluster()).status(), node):
         cure = f"run `holdfast node drain {node}` until it exits with 0"
         raise HoldfastError(f"still owns {', '.join(groups)}", place=node, cure=cure)
@@ -236,7 +240,7 @@ async def _require_reached(rollout: Rollout, text: str, name: str, *, gone: bool
         raise
 
 
-async def _retire(rollout: Rollout, text: str, name: str, options: Options, *, gone: bool) -> None:
+async def retire(rollout: Rollout, text: str, name: str, options: Options, *, gone: bool) -> None:
     remote, cluster = rollout.home.remote(text, name), parsed(text)
     if not gone:
         report(f"{name}: stopping Holdfast on {remote.address}")

@@ -13,8 +13,7 @@ from holdfast.bus.bus import Bus
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.configurations import Revision
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.client.terminal import Console
-from holdfast.console.commands.config_apply import confirmed
+from holdfast.client.terminal import Console, confirmed
 from holdfast.console.config import verified
 from holdfast.console.protect import data_plan, preflight, rehearsal
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove

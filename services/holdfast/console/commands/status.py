@@ -11,9 +11,10 @@ from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending
+from holdfast.bus.credentials import CredentialsMissing
 from holdfast.client import arguments, rehearsals, volume_view
 from holdfast.client.configurations import newest
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Target, Unreachable, Which
 from holdfast.client.findings import Finding, findings, life
 from holdfast.client.leader import ELECTED_WITHIN, read_status
 from holdfast.client.starting import STARTING, is_starting
@@ -21,6 +22,7 @@ from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
+from holdfast.console.disaster import local
 from holdfast.errors import HoldfastError
 from holdfast.history import channels
 from holdfast.timing import LONGEST_TTL
@@ -39,7 +41,8 @@ async def status(
     """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: no decider answers.
 
     Healthy means that every group is served and could move, and that a failure would be notified.
-    Where a person is needed, the command to type is shown.
+    Where a person is needed, the command to type is shown. Without a leader, root on a place gets
+    what that place knows: who is missing, how current its copies are, and what to do.
 
     Parameters
     ----------
@@ -49,7 +52,23 @@ async def status(
         Refresh every second until Ctrl-C.
     """
     console = Console(highlight=False)
-    where = which.find()
+    here = local.find() if which.config is None else None
+    try:
+        where = which.to_read()
+        here = here if here and here.cluster.cluster.name == where.cluster.cluster.name else None
+        if here is None or not here.has_left():
+            return await _of_leader(where, console, json=json, watch=watch)
+    except (Unreachable, CredentialsMissing, NoCluster) as error:
+        if here is None or (isinstance(error, NoCluster) and which.state):
+            raise
+        view = await here.view(error.problem)
+    else:
+        view = await here.view("")
+    console.out(msgspec.json.encode(view).decode() if json else view.text())
+    return 2
+
+
+async def _of_leader(where: Target, console: Console, *, json: bool, watch: bool) -> int:
     bus = await where.connect()
     try:
         if watch:

@@ -15,8 +15,7 @@ from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.leader import status_where
-from holdfast.client.terminal import Console
-from holdfast.console.commands.config_apply import confirmed
+from holdfast.client.terminal import Console, confirmed
 from holdfast.console.config import verified
 from holdfast.console.protect import preflight
 from holdfast.console.protect.changing import AGAIN, GroupChange

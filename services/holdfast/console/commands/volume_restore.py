@@ -11,8 +11,7 @@ from cyclopts import Parameter
 from holdfast.client import snapshots
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
-from holdfast.console.commands.config_apply import confirmed
+from holdfast.client.terminal import Console, confirmed
 from holdfast.console.restore import plan as plans
 from holdfast.console.restore.steps import Steps
 from holdfast.errors import HoldfastError

@@ -165,8 +165,9 @@ def _settings(name: str, before: ReplicatedVolume, after: ReplicatedVolume) -> I
     for key in _AT_GROUP_START:
         if getattr(before, key) != getattr(after, key):
             yield f"changes `{key}` of the volume {name} at the next start of its group"
-    if before.verify_every != after.verify_every:
-        yield f"changes `verify_every` of the volume {name} at once"
+    for key in ("verify_every", "distant_lag"):
+        if getattr(before, key) != getattr(after, key):
+            yield f"changes `{key}` of the volume {name} at once"
     had, has = before.nbd_clients or [], after.nbd_clients or []
     yield from (f"lets {one} read and write the volume {name}" for one in has if one not in had)
     yield from (f"cuts {one} off from the volume {name}" for one in had if one not in has)

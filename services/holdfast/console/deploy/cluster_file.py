@@ -15,6 +15,7 @@ from holdfast.console.deploy.machine import as_bytes
 from holdfast.errors import HoldfastError
 from holdfast.parsing.text import decoded_loosely
 
+_HEADER = "# `holdfast config show` prints the configuration in use, with all later changes.\n"
 _SECRET = ("passw", "secret", "token", "community", "api_key")
 _FENCE = "alpha=fence_ipmilan,ip=10.0.9.1,secret_file=/root/alpha.ipmi"
 
@@ -56,13 +57,15 @@ def new_cluster(
         tree["witnesses"] = {place: {"address": address} for place, address in witnesses}
     if mailing != NO_MAILING:
         tree["notifications"] = {"channels": {"mail": _mail(mailing)}}
-    return _checked(tree)
+    return _HEADER + _checked(tree)
 
 
-def with_node(text: str, name: str, address: str, fencing: Fencing) -> str:
+def with_node(
+    text: str, name: str, address: str, fencing: Fencing, *, distant: bool = False
+) -> str:
     """With one more host; unchanged if it has that very one. Raises HoldfastError."""
     tree = _document(text)
-    node = _nodes({name: address}, fencing)[name]
+    node = _nodes({name: address}, fencing)[name] | ({"distant": True} if distant else {})
     if name not in tree["nodes"]:
         tree["nodes"][name] = node
     elif tree["nodes"][name].unwrap() != node:
@@ -89,6 +92,33 @@ def with_witness_at(text: str, name: str, address: str) -> str:
     elif name not in tree["witnesses"]:
         tree["witnesses"][name] = {"address": address}
     tree["witnesses"][name]["address"] = address
+    return _checked(tree)
+
+
+def with_machines(text: str, addresses: dict[str, str], fence: Sequence[str]) -> str:
+    """With other addresses and fence devices for places that it has. Raises HoldfastError."""
+    if not (addresses or fence):
+        return text
+    tree = _document(text)
+    for name, address in addresses.items():
+        places = {**tree["nodes"], **tree.get("witnesses", {})}
+        if name not in places:
+            cure = f"one of: {', '.join(places)}"
+            raise HoldfastError("there is no such place", place=name, cure=cure)
+        places[name]["address"] = address
+    for name, node in _nodes(dict.fromkeys(tree["nodes"], ""), Fencing(fence=tuple(fence))).items():
+        if "fence" in node:
+            tree["nodes"][name]["fence"] = node["fence"]
+    return _checked(tree)
+
+
+def with_disabled(text: str, groups: Sequence[str]) -> str:
+    """With `enabled = false` in these groups. Raises HoldfastError."""
+    if not groups:
+        return text
+    tree = _document(text)
+    for name in groups:
+        tree["groups"][name]["enabled"] = False
     return _checked(tree)
 
 

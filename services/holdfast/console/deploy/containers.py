@@ -59,6 +59,7 @@ from holdfast.console.deploy.project import (
 from holdfast.console.deploy.steps import (
     Files,
     Found,
+    has_left,
     judge_fencing,
     manifest_of,
     require_place,
@@ -90,6 +91,7 @@ def inspect_machine(files: Files) -> Found:
         environment=variables().get("IMAGE", ""),
         running=[one for one in SERVICES if _NAMES[one] in found],
         releases=[],
+        left=has_left(state_folder()),
     )
 
 

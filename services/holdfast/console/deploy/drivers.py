@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import sys
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,6 +21,7 @@ from holdfast.errors import HoldfastError
 from holdfast.structs import replace
 
 T = TypeVar("T")
+OWN_WHEELS = Path(sys.prefix, installer.KEPT_WHEELS)
 
 
 @dataclass
@@ -106,12 +108,13 @@ class Systemd:
     def __init__(self, package: Path | None) -> None:
         """Without `package`, that of the deb or rpm here, if it is this command's version."""
         self._packaged = package is None and prerequisites.packaged()
+        self._equips = self._packaged or package == OWN_WHEELS
         source = PACKAGED_WHEELS if self._packaged else package
         self._package = read_package(source) if source else None
 
     async def equip(self, remote: Remote, cluster: ClusterFile) -> None:
         """Give a blank machine what the deb or rpm depends on."""
-        if self._packaged:
+        if self._equips:
             await prerequisites.install(remote, cluster)
 
     async def require(self, place: Place, *, upgrade: bool) -> None:
@@ -215,3 +218,8 @@ def driver_for(home: Home, package: Path | None) -> Systemd | Compose:
     """By how the folder's places are installed. Raises HoldfastError."""
     image = home.settings().image
     return Systemd(package) if image is None else Compose(home, str(package or image))
+
+
+def or_own(package: Path | None) -> Path | None:
+    """That package; by default the deb or rpm here, or else what this host was installed from."""
+    return package or (OWN_WHEELS if OWN_WHEELS.is_dir() and not prerequisites.packaged() else None)

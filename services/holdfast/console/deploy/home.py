@@ -32,8 +32,11 @@ from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins
 from holdfast.keys.confirmation import OPERATOR
 from holdfast.keys.operators import SHARED
+from holdfast.rescue.mark import REBUILT
 
 SETTINGS = "deployment.json"
+OPERATOR_PLACES = "operator_places"
+"""Among a place's secrets: the places that have the operator's key."""
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,10 +143,12 @@ class Home:
     def bundle(self, text: str, place: str) -> Files:
         """The bundle of a place, with that cluster file. It lacks keys that were moved there."""
         own = self._keys(place) if (self.path / place).exists() else {}
-        lists = self._files(*key_list.LISTS, pins.SYSTEM_TOKEN)
+        lists = self._files(*key_list.LISTS, pins.SYSTEM_TOKEN, REBUILT)
         settings, secrets = self.settings(), self._files(ROUTE_TOKEN) | own | lists
         if place in settings.operators:
             secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
+        if settings.operators or settings.former_operators:
+            secrets[OPERATOR_PLACES] = "".join(f"{one}\n" for one in settings.operators)
         if "notifier" in bundle.services(parsed(text), place):
             found = self._keys(CHANNEL_FILES) if (self.path / CHANNEL_FILES).exists() else {}
             secrets |= {f"{CHANNEL_FILES}/{name}": content for name, content in found.items()}
@@ -188,7 +193,7 @@ def locked(state: Path | None) -> Iterator[Home]:
         credentials.seed_file(path, OPERATOR).open("rb").close()
     except OSError as error:
         problem = f"is not a folder made by `holdfast init`: {error.strerror}"
-        cure = "give that with --state, or in HOLDFAST_HOME"
+        cure = "give that with --state, or in HOLDFAST_HOME; if it is lost, see docs/disaster.md"
         raise HoldfastError(problem, place=str(path), cure=cure) from error
     _refuse_personal(path)
     with exclusive(path):

@@ -49,6 +49,7 @@ from holdfast.console.deploy.steps import (
     Files,
     Found,
     Manifest,
+    has_left,
     judge_fencing,
     manifest_of,
     require_place,
@@ -61,7 +62,9 @@ from holdfast.local.disk_reserve import require_near_state
 
 KEPT_RELEASES = 3
 RELEASE_BYTES = 300 << 20
-"""A Python environment with every extra, and its wheels while they are installed."""
+"""A Python environment with every extra, and its wheels."""
+KEPT_WHEELS = "wheels"
+"""In a host's environment, so that a survivor can install new machines."""
 _EXTRAS = {"web": "starlette", "snmp": "pysnmp", "apprise": "apprise"}
 """Each with a package by which a folder of wheels shows that it was built with that extra."""
 _WEB_AS_ROOT = f"""# This version's web service cannot run as a user of its own.
@@ -82,7 +85,7 @@ def inspect_machine(files: Files) -> Found:
     text = read_file(ETC / CLUSTER)
     if not Path("/run/systemd/system").is_dir():
         raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
-    environment = _environment()
+    environment = installed_environment()
     releases = {str(one.parent) for one in RELEASES.glob("*/complete")}
     known = {environment, *releases} - {""}
     broken = {one for one in known if not holdfast_starts(one)}
@@ -98,11 +101,12 @@ def inspect_machine(files: Files) -> Found:
         releases=[Path(one).name for one in releases - broken],
         broken=sorted(broken),
         python=this_python(),
+        left=has_left(STATE),
         other_python=sorted(one for one in known - broken if python_of(one) != this_python()),
     )
 
 
-def _environment() -> str:
+def installed_environment() -> str:
     program = re.search(r"path=(\S+)/bin/python ", unit_property("failover_decider", "ExecStart"))
     return program[1] if program else ""
 
@@ -143,6 +147,10 @@ def install(package: Package, release: str, host: bool) -> None:
             cure="give a folder with all wheels for this machine's Python and processor",
             within=INSTALL_WITHIN,
         )
+        if host:
+            (environment / KEPT_WHEELS).mkdir()
+            for name in package["wheels"]:
+                Path(room, name).rename(environment / KEPT_WHEELS / name)
     run("sync", "--file-system", environment)
     (environment / "complete").touch()
 
@@ -245,7 +253,7 @@ def refresh(files: Files) -> None:
 def install_keys(files: Files) -> bool:
     """Put the bundle's keys into effect. Returns whether the place's version uses the list."""
     require_place(files)
-    manifest, environment = manifest_of(files), _environment()
+    manifest, environment = manifest_of(files), installed_environment()
     if not environment:
         raise Failed("Holdfast is not installed there", "run `holdfast deploy`")
     if not has_keys(files, environment):
@@ -323,6 +331,11 @@ def _install_units(files: Files, environment: str) -> None:
         # The page too: its state is reached through the folder that ends with the copies.
         units = unit_name("web"), unit_name("web.files")
         run("systemctl", "stop", *units, codes=(0, 5))  # 5: no such unit
+    use_environment(environment)
+
+
+def use_environment(environment: str) -> None:
+    """Have the units and the command run from there."""
     # The real path, not a link: a process that runs on must go on importing its own version.
     for unit, program in (
         ("holdfast@", "python -m holdfast.%i"),

@@ -64,7 +64,7 @@ def require_own_keys(files: dict[str, str], place: str) -> None:
     same_cluster = not known.isdisjoint(_json(read_file(ETC / _REGISTER)).values())
     if same_cluster:
         _require_no_older(files, ours, theirs)
-    if same_cluster and _installed_place() == place:
+    if same_cluster and installed_place() == place:
         return
     for name in files:
         if name.endswith(".nk") and read_file(ETC / name).strip() not in ("", files[name].strip()):
@@ -96,7 +96,7 @@ def _retired(operators: dict[str, Any]) -> set[str]:
     return {one["key"] for one in operators.get("operators", []) if one.get("retired")}
 
 
-def _installed_place() -> str:
+def installed_place() -> str:
     variables = read_file(ETC / "place.env") + read_file(ETC / ".env")
     found = re.search(r'(?m)^(?:HOLDFAST_)?PLACE="?([^"\s]+)', variables)
     return found[1] if found else ""

@@ -12,6 +12,7 @@ from typing import ParamSpec, TypeVar
 
 from holdfast.console.deploy import (
     containers,
+    disaster_steps,
     engine,
     installer,
     key_steps,
@@ -27,7 +28,7 @@ from holdfast.local import machine as local_machine
 WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
 MODULES = (
     *(files, disk_reserve, local_machine),
-    *(machine, wheels, key_steps, steps, installer, engine, project, containers),
+    *(machine, wheels, key_steps, steps, installer, engine, project, containers, disaster_steps),
 )
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.

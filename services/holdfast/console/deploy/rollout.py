@@ -128,13 +128,16 @@ class Rollout:
                     files.append(parsed(text))
         return len(files) * 2 > len(hosts) and copies.agreed(base, unsigned, files)
 
-    async def survey(self, *, also: str = "") -> None:
+    async def survey(self, *, also: str = "", rebuilds: bool = False) -> None:
         """Look at the machine of every place. Of those that are shut out, only at `also`."""
         wanted = parsed(self.text)
         self.home.settings().check()
         self.home.make_keys(wanted)
         await self._equip(also)
         self.places = await side_by_side(map(self._inspect, self._names(also)))
+        for place in (one for one in self.places if one.found.get("left") and not rebuilds):
+            problem, cure = "has left its cluster for a rescue", "run `holdfast rebuild`"
+            raise HoldfastError(problem, place=place.name, cure=cure)
         verifying = await self._verifying(also)
         acceptance.require_before_use(self.home.path, verifying)
         key_rollout.list_certificates(self.home, verifying)
@@ -244,7 +247,7 @@ class Rollout:
                     return False
         return True
 
-    async def change(self) -> None:
+    async def change(self, *, advises: bool = True) -> None:
         """Start the places that are missing, and restart the others one at a time."""
         cluster, wanted = await self.cluster(), parsed(self.text)
         missing = [one for one in self.places if not one.runs]
@@ -265,11 +268,10 @@ class Rollout:
         repaired = [one.name for one in missing if one.found.get("broken")]
         lost = lost_copies(wanted, set(blank) - set(repaired))
         cluster.ignored = degraded | {volume_entity(volume) for volume, _ in lost}
-        for volume, node in lost:
-            members = f"holdfast volume members %s {volume} {node}"
+        for volume, node in lost if advises else ():
             report(
                 f"{node}: if its copy of {volume} was lost with its disk, run "
-                f"`{members % 'remove'}` and `{members % 'add'}` afterwards",
+                f"`holdfast replace {node}` afterwards",
                 style="yellow",
             )
 

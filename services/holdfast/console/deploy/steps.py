@@ -32,6 +32,8 @@ from holdfast.console.deploy.machine import (
 from holdfast.local.machine import is_virtual
 
 Files = dict[str, str]
+MARK, SUPERSEDED = "rescue.json", "failover_decider/superseded.json"
+"""As in `holdfast.rescue.mark`, which is not sent with the steps."""
 
 
 class Manifest(TypedDict):
@@ -64,6 +66,12 @@ class Found(TypedDict):
     broken: NotRequired[list[str]]
     python: NotRequired[str]
     other_python: NotRequired[list[str]]
+    left: NotRequired[bool]
+
+
+def has_left(state: Path) -> bool:
+    """Whether a rescue has taken the place out of its cluster."""
+    return any((state / name).exists() for name in (MARK, SUPERSEDED))
 
 
 def manifest_of(files: Files) -> Manifest:
@@ -125,14 +133,14 @@ def wait_until_ready(
     """Wait until the bus has caught up with the others, and the other services connect."""
     began, deadline = time.time(), time.monotonic() + STEP_WITHIN
     for one in services:
-        while not (_bus_is_well(manifest) if one == "bus" else beat_since(state / one, began)):
+        while not (bus_is_well(manifest) if one == "bus" else beat_since(state / one, began)):
             if time.monotonic() > deadline:
                 problem = f"{one} is not ready after {STEP_WITHIN:.0f} s"
                 raise Failed(problem, f"see `{log_command(one)}`, and the firewall")
             time.sleep(POLL)
 
 
-def _bus_is_well(manifest: Manifest) -> bool:
+def bus_is_well(manifest: Manifest) -> bool:
     link = http.client.HTTPConnection(manifest["bus_health"], timeout=ASK_WITHIN)
     with contextlib.closing(link), contextlib.suppress(OSError, http.client.HTTPException):
         link.request("GET", "/healthz")

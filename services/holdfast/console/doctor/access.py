@@ -7,7 +7,6 @@ decider, which may send these requests too.
 import asyncio
 import contextlib
 import os
-import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,7 +19,7 @@ from holdfast.applied.signed import unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import connection
-from holdfast.client.connection import CONNECT_TIMEOUT, PLACE, Target, Which, state_folder
+from holdfast.client.connection import CONNECT_TIMEOUT, Target, Which, state_folder
 from holdfast.client.leader import LEADER_WITHIN
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
@@ -57,7 +56,7 @@ class Access:
 
 def find(which: Which) -> Access:
     """Raises HoldfastError."""
-    here = _this_place()
+    here = connection.this_place()
     named = which.state or which.secrets or which.config or os.environ.get("HOLDFAST_HOME")
     try:
         target = which.find()
@@ -90,19 +89,6 @@ def _as_operator(target: Target, home: Path, here: dict[str, str]) -> Access:
     place = here["PLACE"] if here and not states and is_of_cluster(Path(here["STATE"])) else ""
     states |= {place: Path(here["STATE"])} if place else {}
     return Access(cluster=target.cluster, secrets=target.secrets, place=place, states=states)
-
-
-def _this_place() -> dict[str, str]:
-    """The services' variables: a container has them, and systemd reads them from a file."""
-    text = ""
-    with contextlib.suppress(OSError):
-        text = (PLACE / "place.env").read_text(errors="replace")
-    names = ("CONFIG", "PLACE", "STATE", "SECRETS")
-    in_file = dict(re.findall(r'^HOLDFAST_(\w+)="?([^"\n]*)', text, re.MULTILINE))
-    for found in ({name: os.environ.get(f"HOLDFAST_{name}", "") for name in names}, in_file):
-        if all(found.get(name) for name in names):
-            return found
-    return {}
 
 
 @dataclass(frozen=True)

@@ -29,6 +29,7 @@ CHECKS: dict[str, Check] = {
     "install": _each(machine_checks.install),
     "versions": network_checks.versions,
     "keys": cluster_checks.keys,
+    "backup": cluster_checks.backup,
     "clocks": network_checks.clocks,
     "ports": _each(network_checks.ports),
     "mtu": _each(network_checks.mtu),

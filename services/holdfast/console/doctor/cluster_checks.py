@@ -56,6 +56,16 @@ def keys(evidence: Evidence) -> Iterator[Verdict]:
             yield Verdict("pass", "its list of keys is the newest", place=name)
 
 
+def backup(evidence: Evidence) -> Iterator[Verdict]:
+    """Keys that only one machine has are lost with it."""
+    if evidence.custody is None:
+        yield Verdict("skip", "only the folder of `holdfast init` shows who has its keys")
+    elif not evidence.custody:
+        yield Verdict("pass", "the keys that this command uses have a second copy")
+    for text, cure in evidence.custody or ():
+        yield Verdict("warn", text, cure)
+
+
 def configuration(evidence: Evidence) -> Iterator[Verdict]:
     """What `holdfast config check` says."""
     if (judged := evidence.judged) is None:

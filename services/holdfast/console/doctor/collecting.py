@@ -12,6 +12,7 @@ from holdfast.client.leader import LEADER_WITHIN
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile, examination
 from holdfast.console.config.validation import judge
+from holdfast.console.deploy import custody
 from holdfast.console.deploy.preflight import heard
 from holdfast.console.doctor.access import ASK_WITHIN, Access, Asker
 from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running, Unexamined
@@ -79,6 +80,7 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         running=running,
         leaderless=leaderless,
         keys=pins.Current(access.secrets).get(),
+        custody=custody.risks(access.secrets),
     )
 
 

@@ -77,6 +77,8 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """Why the cluster did not answer; None if it did, or was not asked."""
     keys: Pins | None = None
     """The list of keys that this machine has."""
+    custody: list[tuple[str, str]] | None = None
+    """Which keys only one machine has, each with its cure; None if that cannot be told here."""
     for_containers: bool = False
     """The machines were reached over ssh, and `holdfast init` made bundles for Compose."""
     packaged: bool = False

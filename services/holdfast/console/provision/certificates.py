@@ -24,7 +24,8 @@ LEAF_DAYS = 825
 SKEW = timedelta(hours=1)
 """Hosts' clocks may differ; a certificate is valid a little before it was made."""
 
-Signer = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
+Signer = tuple[x509.Certificate, ec.EllipticCurvePrivateKey, list[x509.Certificate]]
+"""The authority, and lost ones whose certificates are still in use."""
 
 
 def issue_missing(
@@ -79,12 +80,21 @@ def issue_replacements(
         _sign(signer, new / holder, "client", holder)
     # From a place's folder: a lost authority can be replaced, too.
     old = [(out / place / "ca.pem") for place in list(places)[:1]] if authority else []
-    return b"".join([*(_public(_certificate(one)) for one in old), _public(signer[0])])
+    return b"".join(
+        [*(_public(one) for path in old for one in _certificates(path)), _public(signer[0])]
+    )
 
 
-def _certificate(path: Path) -> x509.Certificate:
+def succeed_authority(out: Path, lost: bytes) -> bytes:
+    """Make an authority beside one whose key is lost. Returns both. Raises HoldfastError."""
+    both = _public(_authority(out, [])[0]) + lost
+    write(out / "ca/ca.pem", both, 0o644)
+    return both
+
+
+def _certificates(path: Path) -> list[x509.Certificate]:
     try:
-        return x509.load_pem_x509_certificate(path.read_bytes())
+        return x509.load_pem_x509_certificates(path.read_bytes())
     except (OSError, ValueError) as error:
         cure = "restore it from your copy, or from the place"
         raise HoldfastError(f"is not a certificate: {error}", place=str(path), cure=cure) from error
@@ -126,7 +136,7 @@ def renew(
         signer[0].not_valid_after_utc,
     )
     if begins > now or ends < now + timedelta(days=LEAF_DAYS):
-        signer = _certify(signer[1], certificate_file, signer[0].subject), signer[1]
+        signer = _certify(signer[1], certificate_file, signer[0].subject), signer[1], signer[2]
         made.append(certificate_file)
     for place, described in places.items():
         where = folder(out / place)
@@ -179,7 +189,7 @@ def _existing_authority(out: Path) -> Signer:
     certificate_file, key_file = out / "ca" / "ca.pem", out / "ca" / "ca.key"
     try:
         private = serialization.load_pem_private_key(key_file.read_bytes(), None)
-        certificate = x509.load_pem_x509_certificate(certificate_file.read_bytes())
+        certificate, *lost = x509.load_pem_x509_certificates(certificate_file.read_bytes())
     except (OSError, ValueError) as error:
         raise HoldfastError(
             f"the cluster's CA cannot be read: {error}",
@@ -187,7 +197,7 @@ def _existing_authority(out: Path) -> Signer:
             cure="restore the `ca` folder on the machine where you run `holdfast init`",
         ) from error
     assert isinstance(private, ec.EllipticCurvePrivateKey)
-    return certificate, private
+    return certificate, private, lost
 
 
 def _new_name() -> x509.Name:
@@ -216,7 +226,7 @@ def _sign(signer: Signer, where: Path, kind: str, name: str, hosts: Iterable[str
     A server's is also a client's, as servers call each other.
     """
     certificate_file = where / f"{kind}.pem"
-    ca, ca_key = signer
+    ca, ca_key, lost = signer
     key = _key(where / f"{kind}.key")
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     purposes = [ExtendedKeyUsageOID.CLIENT_AUTH]
@@ -237,7 +247,7 @@ def _sign(signer: Signer, where: Path, kind: str, name: str, hosts: Iterable[str
     if hosts:
         alternatives = [_alternative(host) for host in dict.fromkeys(hosts)]
         builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
-    write(where / "ca.pem", _public(ca), 0o644)
+    write(where / "ca.pem", b"".join(map(_public, [ca, *lost])), 0o644)
     write(certificate_file, _public(builder.sign(ca_key, hashes.SHA256())), 0o644)
     return certificate_file
 

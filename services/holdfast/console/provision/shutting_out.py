@@ -3,6 +3,7 @@
 Every function raises HoldfastError, and can be repeated after an interruption.
 """
 
+import re
 import secrets
 import shutil
 from pathlib import Path
@@ -17,6 +18,9 @@ from holdfast.console.provision.operators import new_seed
 from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.keys.pins import SYSTEM_TOKEN, Pins
 from holdfast.structs import replace
+
+KEY_FILES = re.compile(r"\w+\.nk|(ca|server|client)\.(pem|key)|(route|system)\.\w+|pins\.json")
+"""In a place's folder, which may also have the operator's files, such as a fence password."""
 
 
 def shut_out(folder: Path, place: str) -> None:
@@ -63,7 +67,8 @@ def give_new_keys(folder: Path, cluster: ClusterFile, place: str) -> None:
     if place in key_list.places_in(folder):
         shut_out(folder, place)
     for path in (folder / place).glob("*"):
-        if path.name != "server.pem":  # its successor takes the names of `init --san` from it
+        # The next server.pem takes the names of `init --san` from the last.
+        if KEY_FILES.fullmatch(path.name) and path.name != "server.pem":
             _delete(path)
     if _speaks_tls(folder):
         certificates.renew({place: cluster.places()[place]}, (), folder, {})

@@ -10,7 +10,7 @@ import msgspec
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.nodes import boots, proofs, watchdog
 from holdfast.failover_decider.core.nodes.silence import booting, may_be_booting, silent_past_ttl
-from holdfast.failover_decider.core.placement import constraints, copies
+from holdfast.failover_decider.core.placement import constraints, copies, sites
 from holdfast.failover_decider.core.placement.placement import (
     alive,
     choose,
@@ -62,7 +62,7 @@ class Cure(msgspec.Struct, frozen=True):
 
 
 _RECORDS = Cure("afterwards check with", "holdfast status")
-"""No single command restores lost records; the refusal names the procedure in the manual."""
+"""The records may come back by themselves, so the refusal leaves `rebuild` to the manual."""
 
 
 def command(cure: Cure | None) -> str:
@@ -310,7 +310,12 @@ def _nowhere(state: State, group: str, now: float) -> Cure | None:
             return None
         if node not in living and may_be_booting(state, node, now):
             return None
+    if awaited := sites.awaited(state, group):
+        return Cure(f"if nobody has rescued it on {awaited}, run", f"holdfast start {group}")
     for node in living:
+        if why_not(state, group, node.node, now) == sites.DISTANT:
+            start = f"holdfast start {group} --on {node.node}"
+            return Cure("to run it at the other site, run", start)
         mark = marked(state, "maintenance", Scope.NODE, node.node)
         if mark is not None and copies.forbid(state, group, node) is None:
             end = "node ready" if mark.drained else "maintenance off --node"

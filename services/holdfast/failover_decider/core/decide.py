@@ -34,6 +34,7 @@ from holdfast.failover_decider.core.messages import (
     RecordSeen,
     RecordsLoaded,
     RecordSpoiled,
+    RescuesChecked,
     ScheduleAsked,
     Tick,
     VoteReceived,
@@ -58,6 +59,7 @@ from holdfast.failover_decider.core.nodes import (
     revoking,
     watchdog,
 )
+from holdfast.failover_decider.core.placement import sites
 from holdfast.failover_decider.core.requests import configuration, fence, groups, marks, scheduled
 from holdfast.failover_decider.core.rules.rest import at_rest
 from holdfast.failover_decider.core.state import State
@@ -106,6 +108,7 @@ def _take_in(step: Step, happened: Input) -> None:
     match happened:  # what happens most often first
         case PulseHeard():
             liveness.on_pulse(step, happened.pulse)
+            step.state = sites.heard(step.state, happened.pulse)
         case Tick():
             leadership.on_tick(step)
             liveness.on_tick(step)
@@ -168,6 +171,8 @@ def _take_in(step: Step, happened: Input) -> None:
             configuration.on_configured(step, happened)
         case Recording(possible, unlogged):
             leadership.on_recording(step, possible, unlogged)
+        case RescuesChecked(lasts):
+            leadership.on_rescues_checked(step, lasts)
         case LeadAsked(request):
             leadership.on_lead_asked(step, request)
         case _:

@@ -126,6 +126,13 @@ class Windows(msgspec.Struct, frozen=True):
     open: frozenset[str]
 
 
+class RescuesChecked(msgspec.Struct, frozen=True):
+    """The silent hosts were asked for a rescue. `lasts`: the seconds for which this decider may now
+    stand for leader; 0: a host has rescued a group, or none was asked yet."""
+
+    lasts: float
+
+
 class Configured(msgspec.Struct, frozen=True):
     """The cluster has a new configuration, of which only what is live counts. `records`: what the
     bucket holds of groups that are new in it."""
@@ -253,6 +260,7 @@ Input = (
     | FenceDone
     | DevicesChecked
     | DevicesDistrusted
+    | RescuesChecked
     | OrderAnswered
     | LeadAsked
     | PreflightDone

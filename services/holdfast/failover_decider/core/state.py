@@ -401,6 +401,12 @@ class State(msgspec.Struct, frozen=True):
     """Unset in the journal of an earlier version, which replays without the rules added in 0.5."""
     rules_of_0_9: bool | msgspec.UnsetType = msgspec.UNSET
     """Likewise."""
+    may_lead_until: float | msgspec.UnsetType = msgspec.UNSET
+    """The end of the last finding that no silent host has rescued a group."""
+    not_rescued: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The groups with a distant node that need not wait for it (`placement/sites.py`)."""
+    rebuilt_at: int | msgspec.UnsetType = msgspec.UNSET
+    """An epoch above all that were used before `holdfast rebuild` made new records."""
 
 
 def initial(

@@ -58,6 +58,7 @@ INPUTS: dict[str, type[Any]] = {
     "FenceDone": messages.FenceDone,
     "DevicesChecked": messages.DevicesChecked,
     "DevicesDistrusted": messages.DevicesDistrusted,
+    "RescuesChecked": messages.RescuesChecked,
     "OrderAnswered": messages.OrderAnswered,
     "LeadAsked": messages.LeadAsked,
     "HandsLooked": messages.PreflightDone,

@@ -172,7 +172,11 @@ async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> Pref
 def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply) -> Tried:
     record = state.groups[group].record
     runs = record.owner == node and record.phase == Phase.ACTIVE
-    unable = preflight_reply.unable if runs else why_not(state, group, node, clock.monotonic())
+    unable = (
+        preflight_reply.unable
+        if runs
+        else why_not(state, group, node, clock.monotonic(), asked=True)
+    )
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]

@@ -24,7 +24,14 @@ from holdfast.local.files import replace_durably
 from holdfast.notifier.shell.record import TIMEOUT, Record
 from holdfast.service import Runtime
 from holdfast.wire import Refused
-from holdfast.wire.audit import Head, Heads, HeadsRequest, LossRecorded, LossRequest
+from holdfast.wire.audit import (
+    DisasterRequest,
+    Head,
+    Heads,
+    HeadsRequest,
+    LossRecorded,
+    LossRequest,
+)
 from holdfast.wire.changes import request_event
 
 LOOK_EVERY = 2.0
@@ -60,7 +67,7 @@ class HeadKeeper:
         """Begin to follow and to listen."""
         rt = self._rt
         rt.spawn(self._follow(), "heads")
-        kinds = HeadsRequest | LossRequest
+        kinds = HeadsRequest | LossRequest | DisasterRequest
         await rt.bus.serve(subjects.audit(rt.place), kinds, self._asked, Gate(rt))
 
     async def _follow(self) -> None:
@@ -104,9 +111,11 @@ class HeadKeeper:
                 await asyncio.to_thread(replace_durably, self._path, content)
                 self._written = self._saved
 
-    async def _asked(self, request: HeadsRequest | LossRequest) -> Heads | LossRecorded | Refused:
+    async def _asked(
+        self, request: HeadsRequest | LossRequest | DisasterRequest
+    ) -> Heads | LossRecorded | Refused:
         try:
-            if isinstance(request, LossRequest):
+            if isinstance(request, LossRequest | DisasterRequest):
                 return await self._record_loss(request)
             return await self._heads(request)
         except HoldfastError as error:
@@ -128,7 +137,7 @@ class HeadKeeper:
         )
         return await asyncio.to_thread(signed_heads, memory, rt.seed)
 
-    async def _record_loss(self, request: LossRequest) -> LossRecorded | Refused:
+    async def _record_loss(self, request: LossRequest | DisasterRequest) -> LossRecorded | Refused:
         rt = self._rt
         rt.emit(request_event(request), entity=service_entity(rt.place, rt.service))
         if await rt.outbox.flush(WITHIN):

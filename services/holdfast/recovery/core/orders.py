@@ -218,6 +218,7 @@ def _accept(step: Step, order: Order, action: Literal["start", "stop"], leaving:
             intent=order.intent,
             patience=order.patience if order.action == "start" else 0.0,
             handover=order.handover is True,
+            leaves_site=order.leaves_site is True,
             unrestored=tuple(order.unrestored or ()),
             move=order.live.move if order.live else "",
             not_after=order.not_after,

@@ -7,13 +7,17 @@ from typing import Literal
 from holdfast.config import moving, ordering
 from holdfast.config.model import ClusterFile, ProcessCheck, Resource, Thresholds, VolumeResource
 from holdfast.config.volume_check import devices
-from holdfast.config.volumes import DrbdVolume, NasVolume
+from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
+from holdfast.kinds.address.section import AddressResource
 from holdfast.structs import replace
 
 OVERTIME = 6.0
 """What a stop may take beyond its timeout: killing, and being sure."""
 ARRIVAL_STEP = 60.0
 """Seconds in which a resource must be ready for a migrated guest, or rid of one."""
+
+_TO_ANOTHER_SITE = 90.0
+"""Seconds for a release that sends a distant copy its last writes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +115,14 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             group=name,
             node=node,
             boot=boot,
-            resources=_ordered({key: _timed(cluster, one) for key, one in group.resources.items()}),
+            resources=_ordered(
+                {
+                    key: one.on_node(node)
+                    if isinstance(one, AddressResource)
+                    else _timed(cluster, one)
+                    for key, one in group.resources.items()
+                }
+            ),
             disks=disks,
             shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),
             report_only=frozenset(cluster.monitor.causes_to_report()),
@@ -154,6 +165,8 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
 def _timed(cluster: ClusterFile, resource: Resource) -> Resource:
     """A volume gets at least the time that its driver may need."""
     volume = cluster.volumes.get(resource.volume) if isinstance(resource, VolumeResource) else None
+    if isinstance(volume, ReplicatedVolume) and volume.members.keys() & cluster.distant():
+        return replace(resource, stop_timeout=max(resource.stop_timeout, _TO_ANOTHER_SITE))
     if not isinstance(volume, DrbdVolume | NasVolume):
         return resource
     return replace(

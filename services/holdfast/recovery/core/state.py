@@ -25,6 +25,7 @@ class OrderState(msgspec.Struct, frozen=True, kw_only=True):
     lease_ended: bool = False
     runs_on: bool = False
     patience: float = 0.0
+    leaves_site: bool = False
     handover: bool = False
     unrestored: tuple[str, ...] = ()
     failing: tuple[str, ...] = ()

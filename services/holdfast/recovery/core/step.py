@@ -110,6 +110,7 @@ class Step:
                 cause=job.root,
                 patience=order.patience if ordered and order is not None else 0.0,
                 handover=job.kind == "stop" and job.ran and order is not None and order.handover,
+                leaves_site=job.kind == "stop" and order is not None and order.leaves_site,
                 reset=job.rule in RESETS and action == Action("stop", failed_guest),
                 restart=bool(restarted) and guest not in self.plan.with_dependents(job.resource),
                 move=(arrival or job).move,

@@ -25,7 +25,7 @@ from holdfast.local.files import replace_atomically
 from holdfast.recovery.shell import role_endpoint
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor
-from holdfast.recovery.shell.lease.holder import LeaseHolder
+from holdfast.rescue.runtime import Standalone
 from holdfast.service import Runtime
 
 COMMAND_DEADLINE = 60.0
@@ -122,9 +122,14 @@ class Roles:
     """Runs beside the groups, and delays none of their work."""
 
     def __init__(
-        self, rt: Runtime, actors: Mapping[str, Actor], lease: LeaseHolder, emitter: Emitter
+        self,
+        rt: Runtime | Standalone,
+        actors: Mapping[str, Actor],
+        held: Callable[[], bool],
+        emitter: Emitter,
     ) -> None:
-        self._rt, self._actors, self._lease, self._emitter = rt, actors, lease, emitter
+        """`held`: whether the node has its lease."""
+        self._rt, self._actors, self._held, self._emitter = rt, actors, held, emitter
         self._commands = RoleCommands(
             _commands(rt.cluster), rt.place, rt.state, self._roles, self._failed
         )
@@ -150,7 +155,7 @@ class Roles:
 
     def _states(self) -> dict[str, str]:
         """Without a lease nothing is active, whatever still runs."""
-        held = self._lease.tenure.held
+        held = self._held()
         phases = {
             name: "active" if actor.state.sending() else actor.state.phase
             for name, actor in self._actors.items()

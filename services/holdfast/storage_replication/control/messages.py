@@ -59,6 +59,8 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     """The `State.generation` that the record remembers of that copy."""
     differs: bool = False
     """The record has a verify's mark on that copy or on this one."""
+    distant: bool = False
+    """Async, and at another site."""
 
 
 class Bounds(msgspec.Struct, frozen=True, kw_only=True):
@@ -142,6 +144,8 @@ class Demote(Order, frozen=True, kw_only=True, tag="demote"):
 
     deadline: float = 10.0
     """Seconds, not a point in time."""
+    distant: float = 0.0
+    """Seconds after the last flush at which distant members are left behind."""
 
 
 class SetMembers(Order, frozen=True, kw_only=True, tag="set_members"):
@@ -334,6 +338,8 @@ class MemberState(msgspec.Struct, frozen=True, kw_only=True):
     verify: Comparison | None = None
     refusal: str = ""
     """Why it did not take part when it was last asked."""
+    host: str = ""
+    """Where it is called; empty: not known."""
     asked: Literal["", "take_in", "take_out"] = ""
     """What the service was asked and has not answered."""
 

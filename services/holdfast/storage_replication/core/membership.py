@@ -64,6 +64,33 @@ def remove_member(record: VolumeRecord, node: str, epoch: int, member: str) -> V
     return replace(without, members=members, before=before, went_back=went_back)
 
 
+def renew_member(record: VolumeRecord, member: str) -> VolumeRecord:
+    """A lost copy is removed and added in one step, by its own node. Raises ChangeRefused."""
+
+    def others(names: list[str]) -> list[str]:
+        return [name for name in names if name != member]
+
+    if not others(record.in_sync):
+        raise ChangeRefused(
+            f"{member} had its only copy with all writes",
+            place=f"volume {record.volume}",
+            cure="first run `holdfast start GROUP --on NODE --accept-loss` for another copy, or "
+            "`holdfast volume restore`",
+        )
+    led = record.primary == member
+    return replace(
+        record,
+        primary=None if led else record.primary,
+        released=record.released or led,
+        in_sync=others(record.in_sync),
+        following=others(record.following),
+        before=[] if led else others(record.before),
+        went_back=others(record.went_back),
+        accepted=None if record.accepted and record.accepted.node == member else record.accepted,
+        members={**record.members, member: MemberRecord()},
+    )
+
+
 def started(record: VolumeRecord, member: str, instance: str) -> VolumeRecord:
     """A member's files exist from now on, and are these. Raises ChangeRefused."""
     known = record.members.get(member)

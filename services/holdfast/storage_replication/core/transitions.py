@@ -8,6 +8,7 @@ back in time, as with a restored bucket: it may call a member in sync that was t
 lacks acknowledged writes.
 """
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from holdfast.errors import HoldfastError
@@ -93,6 +94,16 @@ def promote(
     left = {name for name in record.members if record.counts(name) and not new.counts(name)}
     new = replace(new, members=_counted(record, left, at))
     return Promoted(new, complete, record.epoch if was_primary else 0)
+
+
+def without_distant(record: VolumeRecord, distant: Collection[str], at: str) -> VolumeRecord:
+    """Of a promotion: nothing waits for members at another site, so they first catch up."""
+    return replace(
+        record,
+        members=_counted(record, {name for name in distant if record.counts(name)}, at),
+        in_sync=[name for name in record.in_sync if name not in distant],
+        following=[name for name in record.following if name not in distant],
+    )
 
 
 def half_restored(record: VolumeRecord, node: str) -> str:

@@ -14,7 +14,7 @@ class MemberSettings(msgspec.Struct, frozen=True, kw_only=True):
     member: str
     uuid: str
     size: int
-    listen: tuple[str, int]
+    listen: tuple[str, int] | None
     blank: bool = False
     """At the first start: refuse a file or device that holds something, unless it is what the
     member on this node was on before."""
@@ -64,6 +64,7 @@ def parse(given: list[str] | None = None) -> Settings:
     replicated.add_argument("--uuid", help="the volume's")
     replicated.add_argument("--size", type=_size, help="the volume's, in bytes, at the first start")
     replicated.add_argument("--listen", type=_address, metavar="HOST:PORT", help="for members")
+    replicated.add_argument("--alone", action="store_true", help="in place of --listen")
     replicated.add_argument("--blank", action="store_true", help="at the first start: lose no data")
     replicated.add_argument("--undo-limit", type=int, default=0, metavar="BYTES")
     found = parser.parse_args(given)
@@ -84,14 +85,14 @@ def parse(given: list[str] | None = None) -> Settings:
 
 
 def _member(parser: argparse.ArgumentParser, found: argparse.Namespace) -> MemberSettings | None:
-    wanted = (found.folder, found.member, found.uuid, found.size, found.listen)
+    wanted = (found.folder, found.member, found.uuid, found.size, found.listen or found.alone)
     if not any(wanted):
         return None
     if not all(wanted):
         parser.error("a member needs --folder, --member, --uuid, --size and --listen")
     if found.read_only:
         parser.error("--read-only is for volumes without replicas")
-    if not found.secrets and not _is_loopback(found.listen[0]):
+    if found.listen and not found.secrets and not _is_loopback(found.listen[0]):
         parser.error("--listen needs --secrets, except on loopback: run `holdfast init --tls`")
     return MemberSettings(
         folder=found.folder,

@@ -5,7 +5,7 @@ import logging
 from functools import partial
 
 from holdfast.storage_replication.data_path.admission import Admission
-from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection
+from holdfast.storage_replication.data_path.link import LIMIT, DistantLink, LinkConnection
 from holdfast.storage_replication.engine.frames import Frame
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.timing import backoff
@@ -97,13 +97,19 @@ class Dialer:
             if name not in self._primary.members.peers:
                 self._forget(self._dials.pop(name))
 
+    def hosts(self) -> dict[str, str]:
+        """Where each member is called."""
+        return {name: dial.address[0] for name, dial in self._dials.items()}
+
     def tick(self) -> None:
         """Connect to whom it is due."""
         peers = self._primary.members.peers
         for name, dial in list(self._dials.items()):
             peer = peers.get(name)
             if peer is not None and peer.wants_link(self._primary.now()) and dial.due:
-                dial.task = asyncio.create_task(self._dial(dial))
+                dial.task = asyncio.create_task(
+                    self._dial(dial, DistantLink if peer.distant else LinkConnection)
+                )
                 dial.task.add_done_callback(partial(_ended, dial))
 
     def close(self) -> None:
@@ -117,12 +123,12 @@ class Dialer:
         if dial.link is not None:
             dial.link.close()
 
-    async def _dial(self, dial: Dial) -> None:
+    async def _dial(self, dial: Dial, kind: type[LinkConnection]) -> None:
         host, port = dial.address
         try:
             async with asyncio.timeout(CONNECT):
                 await asyncio.get_running_loop().create_connection(
-                    lambda: LinkConnection(dial, self._limit),
+                    lambda: kind(dial, self._limit),
                     host,
                     port,
                     ssl=self._tls.dialling if self._tls else None,

@@ -14,7 +14,9 @@ from holdfast.storage_replication.engine.frames import (
     Frame,
     FrameError,
     Kind,
+    pack,
     parse,
+    unpack,
 )
 from holdfast.storage_replication.sockets import JOIN_UP_TO, Liveness, ReceiveBuffer, tune
 
@@ -23,6 +25,8 @@ LIMIT = 96 << 20
 """Bytes that the other side has not taken; more ends the connection. Above `Settings.window`."""
 MOST_HELD = 32 << 10
 """Bytes. More leave at once, so that the member works on them while the primary takes the next."""
+PACK_EVERY, PACK_BYTES = 0.025, 256 << 10
+"""Seconds and bytes after which the frames for a distant member leave."""
 LIVENESS = Liveness(idle=2, every=1, tries=5, unsent=10)
 _log = logging.getLogger("holdfast.links")
 
@@ -87,6 +91,9 @@ class LinkConnection(asyncio.BufferedProtocol):
             while not self.closed and (found := parse(buffer.data)) is not None:
                 frame, payload = found
                 buffer.consume(SIZE + len(payload))
+                if frame.kind is Kind.PACKED:
+                    self._take_packed(frame, payload)
+                    continue
                 self._ends.frame(self, frame, payload)
                 if frame.kind is Kind.HASHES and not self.closed:
                     # Comparing took a while: clients come before what is next.
@@ -99,6 +106,11 @@ class LinkConnection(asyncio.BufferedProtocol):
         if not self.closed:
             self._ends.batch_over(self)
         self._end_turn()
+
+    def _take_packed(self, packed: Frame, payload: memoryview) -> None:
+        for frame, data in unpack(packed, payload):
+            if not self.closed:
+                self._ends.frame(self, frame, data)
 
     def _go_on(self) -> None:
         if not self.closed:
@@ -177,3 +189,33 @@ class LinkConnection(asyncio.BufferedProtocol):
         if tls is None:
             return None
         return common_name(tls)
+
+
+class DistantLink(LinkConnection):
+    """A link to another site. No client waits for it, so frames leave in compressed batches."""
+
+    _timer: asyncio.TimerHandle | None = None
+
+    def send(
+        self, frame: bytes, payload: bytes | memoryview = b"", *, at_once: bool = False
+    ) -> None:
+        """As `Link.send`, within PACK_EVERY."""
+        self._add(frame, payload)
+        if self._unsent >= PACK_BYTES:
+            self._send_batch()
+        elif self._timer is None:
+            self._timer = self._loop.call_later(PACK_EVERY, self._send_batch)
+
+    def hold(self, frame: bytes, payload: bytes | memoryview) -> None:
+        """The same."""
+        self.send(frame, payload)
+
+    def _flush(self) -> None:
+        """An answer of the member ends no batch."""
+
+    def _send_batch(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        output, self._output, self._unsent, self._timer = self._output, [], 0, None
+        if output and not self.closed:
+            self._transport.write(pack(b"".join(output)))

@@ -70,7 +70,7 @@ class LinkListener:
         self._node = node
         self._guests: dict[LinkConnection, IncomingLink] = {}
         self._arriving: dict[asyncio.Task[None], socket.socket] = {}
-        self._server: asyncio.Server
+        self._server: asyncio.Server | None = None
         self._tls: Admission | None = None
 
     async def listen(self, host: str, port: int, tls: Admission | None) -> int:
@@ -94,7 +94,8 @@ class LinkListener:
 
     def close(self) -> None:
         """Take nobody new, and part with everybody."""
-        self._server.close()
+        if self._server is not None:
+            self._server.close()
         for arriving in self._arriving.values():
             _give_up(arriving)
         for link in list(self._guests):

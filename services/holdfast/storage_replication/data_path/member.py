@@ -107,7 +107,7 @@ class Member:
         sockets.append(member.control)
         if disk.undo_rotted:
             node.report(FallbackLost())
-        member.port = await member.listener.listen(*given.listen, tls)
+        member.port = await member.listener.listen(*given.listen, tls) if given.listen else 0
         await member.control.listen(given.folder / control.SOCKET)
         return member
 

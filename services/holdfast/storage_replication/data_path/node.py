@@ -198,7 +198,7 @@ class Node:
         self.settings, self.serving = _settings(order), order.serve
         ports = Ports(clock.monotonic, self._ask, self.report, self._slices)
         others = {
-            n: Other(m.counts, m.asynchronous, m.before, m.generation, m.differs)
+            n: Other(m.counts, m.asynchronous, m.before, m.generation, m.differs, m.distant)
             for n, m in order.members.items()
         }
         promotion = Promotion(

@@ -113,7 +113,7 @@ class Orders:
             case Promote():
                 await self._promote(order)
             case Demote():
-                return await self._demote(order.deadline)
+                return await self._demote(order.deadline, order.distant)
             case Receive():
                 async with self._node.changing:
                     await self._node.receive(order.arrival, order.epoch)
@@ -166,7 +166,7 @@ class Orders:
             else:
                 await node.lead(order)
 
-    async def _demote(self, deadline: float) -> Carried:
+    async def _demote(self, deadline: float, distant: float) -> Carried:
         node = self._node
         if node.going_back is not None:
             return Carried()
@@ -180,7 +180,7 @@ class Orders:
                     await node.nbd.close(deadline / 2)
                     error = await ended(primary.flush)
                     flushed = not error
-                    error = error or await ended(primary.drain)
+                    error = error or await _drain(primary, distant)
                     warning = f"the last flush failed: {os.strerror(error)}" if error else ""
             except TimeoutError:
                 what = "a member did not get all" if flushed else "the last flush did not end"
@@ -225,6 +225,7 @@ class Orders:
             self._node.settings,
             name,
             asynchronous=member.asynchronous,
+            distant=member.distant,
             done=resolver(added),
         )
         self._node.know({name: member})
@@ -338,3 +339,17 @@ def _disk_error(node: Node, error: OSError) -> HoldfastError:
         place=f"volume member {node.disk.superblock.member}",
         cure="look at the storage; the log of the data path says more",
     )
+
+
+async def _drain(primary: Primary, distant: float) -> int:
+    """As `Primary.drain`; distant members get that many seconds."""
+    reason = "the volume is released before it has everything"
+    loop = asyncio.get_running_loop()
+    timer = loop.call_later(distant, primary.members.leave_distant_behind, reason)
+    try:
+        error = await ended(primary.drain)
+    finally:
+        timer.cancel()
+    if not error:
+        primary.members.leave_distant_behind(reason)  # a resync would delay the last checkpoint
+    return error

@@ -25,7 +25,9 @@ def state(node: Node, volume: str, port: int, *, primary_silent: bool = False) -
         primary=own.primary,
         size=own.size,
         frozen=_frozen(served, node) if served is not None else "",
-        members=_members(primary) if primary is not None else {},
+        members=_members(primary, node.dialer.hosts() if node.dialer else {})
+        if primary is not None
+        else {},
         clients=node.nbd.clients,
         nbd_port=node.nbd.port,
         port=port,
@@ -78,15 +80,18 @@ def _why(peer: Peer) -> str:
     return peer.phase.value
 
 
-def _members(primary: Primary) -> dict[str, MemberState]:
-    return {name: _member(primary, peer) for name, peer in primary.members.peers.items()}
+def _members(primary: Primary, hosts: dict[str, str]) -> dict[str, MemberState]:
+    return {
+        name: _member(primary, peer, hosts.get(name, ""))
+        for name, peer in primary.members.peers.items()
+    }
 
 
 def _comparison(progress: Progress, sent: int = 0) -> Comparison:
     return Comparison(done=progress.done, total=progress.total, sent=sent, eta=progress.eta)
 
 
-def _member(primary: Primary, peer: Peer) -> MemberState:
+def _member(primary: Primary, peer: Peer, host: str) -> MemberState:
     resync, verify, lag = peer.resync, peer.verify, peer.lag
     chunk = primary.disk.geometry.chunk
     # In step, its map is of no account.
@@ -106,5 +111,6 @@ def _member(primary: Primary, peer: Peer) -> MemberState:
         resync=None if resync is None else _comparison(resync.progress, resync.sent),
         verify=None if verify is None else _comparison(verify.progress),
         refusal=peer.refusal,
+        host=host,
         asked="" if peer.asked is None else "take_in" if peer.asked else "take_out",
     )

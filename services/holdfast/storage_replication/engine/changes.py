@@ -17,7 +17,13 @@ class ChangeRefused(HoldfastError):
 
 
 def add_member(
-    primary: Primary, settings: Settings, name: str, *, asynchronous: bool, done: Done
+    primary: Primary,
+    settings: Settings,
+    name: str,
+    *,
+    asynchronous: bool,
+    done: Done,
+    distant: bool = False,
 ) -> None:
     """A member that has nothing yet; all of the volume is compared with it. Raises OSError.
 
@@ -27,7 +33,14 @@ def add_member(
         raise ChangeRefused(
             "it is a member already", place=f"member {name}", cure="remove it first to start over"
         )
-    add_peer(primary, settings, name, Other(False, asynchronous), known=False, same=False)
+    add_peer(
+        primary,
+        settings,
+        name,
+        Other(False, asynchronous, distant=distant),
+        known=False,
+        same=False,
+    )
     primary.members.recount()
     _keep_map(primary, primary.members.peers[name], done)
 

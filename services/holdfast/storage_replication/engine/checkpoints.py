@@ -77,7 +77,8 @@ class Checkpoints:
         generation.advance(generation.number + self._advancing, advanced)
 
     def _check_finished(self) -> None:
-        waiting = self._advancing or any(peer.advancing is not None for peer in self._members())
+        near = (peer for peer in self._members() if not peer.distant)
+        waiting = self._advancing or any(peer.advancing is not None for peer in near)
         if not waiting and (done := self._finished) is not None:
             self._finished = None
             done(0)

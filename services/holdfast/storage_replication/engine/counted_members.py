@@ -66,5 +66,8 @@ class CountedMembers:
         return any(backlog.full for backlog in self.backlogs)
 
     def exceeded(self, now: float) -> bool:
-        """Whether an async member is over its bound."""
-        return any(peer.lag is not None and peer.lag.exceeded(now) for peer in self.following)
+        """Whether an async member is over a bound that limits the loss of a failover."""
+        return any(
+            not peer.distant and peer.lag is not None and peer.lag.exceeded(now)
+            for peer in self.following
+        )

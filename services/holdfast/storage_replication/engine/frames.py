@@ -1,9 +1,11 @@
 """The frames between primary and replica. Any invalid frame ends the connection."""
 
 import struct
+from collections.abc import Iterator
 from enum import IntEnum
 
 import msgspec
+from isal import isal_zlib
 from isal.isal_zlib import crc32  # zlib's takes as long as the rest of a 128 KiB write
 
 from holdfast.errors import HoldfastError
@@ -15,6 +17,7 @@ SIZE = _HEADER.size
 _MAGIC = b"HFv1"
 MAX_PAYLOAD = 1 << 20
 """Bytes; longer writes are sent in pieces."""
+MAX_UNPACKED = 2 * MAX_PAYLOAD
 MAX_LENGTH = 64 << 20
 """Bytes of one ZERO; longer ones are sent in pieces."""
 
@@ -45,6 +48,8 @@ class Kind(IntEnum):
     ADVANCED = 20  # ← I did
     FETCH = 21  # → send what your disk holds there
     FETCHED = 22  # ← that; no payload: it cannot be read
+    # Only between sites:
+    PACKED = 23  # → whole frames, deflated from `length` bytes
 
 
 IN_PLACE = 1
@@ -67,7 +72,7 @@ _FLAGS = {
     Kind.FLUSH: SOLE_ANSWER,
 }
 _WITH_PAYLOAD = frozenset(
-    {Kind.HELLO, Kind.WELCOME, Kind.REFUSED, Kind.WRITE, Kind.HASHES, Kind.FETCHED}
+    {Kind.HELLO, Kind.WELCOME, Kind.REFUSED, Kind.WRITE, Kind.HASHES, Kind.FETCHED, Kind.PACKED}
 )
 _OF_SOMETHING = frozenset({Kind.WRITE, Kind.ZERO, Kind.HASH, Kind.ACTIVATE, Kind.FETCH})
 _RULES = {
@@ -150,3 +155,28 @@ def parse(data: memoryview) -> tuple[Frame, memoryview] | None:
     if (crc32(payload, bare) if size else bare) != checksum:
         raise FrameError(f"{kind.name}: wrong checksum")
     return Frame(kind, flags, epoch, sequence, offset, length), payload
+
+
+def pack(frames: bytes) -> bytes:
+    """Whole frames as one PACKED frame; unchanged if that would not be shorter, or too long."""
+    packed = isal_zlib.compress(frames, 1)
+    if len(frames) > MAX_UNPACKED or len(packed) > min(MAX_PAYLOAD, len(frames) - SIZE):
+        return frames
+    return encode(Kind.PACKED, 0, length=len(frames), payload=packed) + packed
+
+
+def unpack(frame: Frame, payload: memoryview) -> Iterator[tuple[Frame, memoryview]]:
+    """The frames in a PACKED one. Raises FrameError."""
+    inflater = isal_zlib.decompressobj()
+    try:
+        data = memoryview(inflater.decompress(payload, MAX_UNPACKED + 1))
+    except isal_zlib.error as error:  # type: ignore[misc]
+        raise FrameError(f"PACKED: {error}") from error
+    if len(data) != frame.length or not inflater.eof:
+        raise FrameError(f"PACKED: it does not hold {frame.length} bytes")
+    while data:
+        found = parse(data)
+        if found is None or found[0].kind is Kind.PACKED:
+            raise FrameError("PACKED: it holds no whole, plain frames")
+        yield found
+        data = data[SIZE + len(found[1]) :]

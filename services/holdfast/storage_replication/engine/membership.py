@@ -51,6 +51,8 @@ class Membership:
         """Whether one that does not get the writes must not be counted on any longer: all but async
         ones within their bound, or at it, if writes are held for them."""
         lag = peer.lag
+        if peer.distant and lag is not None:
+            return peer.phase not in FED or lag.exceeded(self._ports.now())
         return lag is None or (
             not self._settings.hold_when_behind and lag.exceeded(self._ports.now())
         )
@@ -78,6 +80,13 @@ class Membership:
             self.ask(peer, False)
         self.recount()
         peer.abandon_fetches()
+
+    def leave_distant_behind(self, reason: str) -> None:
+        """Go on without the distant members that lack something."""
+        for peer in list(self.peers.values()):
+            whole = peer.caught_up and peer.flushed >= self._stream.flushing
+            if peer.distant and peer.link is not None and not whole:
+                self.lose(peer, reason)
 
     # From WELCOME to SETTLED.
 
@@ -113,7 +122,7 @@ class Membership:
         peer.resync = Resync(
             peer.dirty, disk.file, disk.geometry, disk.superblock.size, comparison.seed(disk, peer)
         )
-        peer.backlog = None if in_place else Backlog(self._settings.window)
+        peer.backlog = None if in_place or peer.distant else Backlog(self._settings.window)
         peer.resync.disputed = peer.disputed
         flags = IN_PLACE if in_place else KEEP if peer.must_keep else 0
         self._stream.send(peer, Kind.BEGIN, flags=flags)

@@ -156,6 +156,10 @@ class Peer:
     counts: bool
     lag: Lag | None = None
     """Of an async member."""
+    distant: bool = False
+    """An async member at another site. Rather than delay anything, it is left behind."""
+    awaited_since: float | None = None
+    """Of a distant member: since when something else waits for its flush."""
     link: Link | None = None
     phase: Phase = Phase.AWAY
     applied: int = 0

@@ -28,6 +28,7 @@ class Other(NamedTuple):
     """That the record remembers of it."""
     differs: bool = False
     """The record has a verify's mark on that member or on this node."""
+    distant: bool = False
 
 
 class Promotion(NamedTuple):
@@ -83,6 +84,7 @@ def add_peer(
         dirty.fill(not same)
     lag = Lag(settings.max_lag_bytes, settings.max_lag_seconds) if other.asynchronous else None
     peer = Peer(name, dirty, other.counts, lag, generation=other.generation, differs=other.differs)
+    peer.distant = other.distant
     primary.stream.peers[name] = peer
     mark_active(primary.stream, peer)
     if lag is not None and peer.counts and (differing := dirty.total()):

@@ -23,6 +23,8 @@ RESYNC_SHARE, VERIFY_SHARE = 0.6, 0.1
 """See `Pace`."""
 VERIFY_RATE = 8 << 20
 """Bytes a second that a verify compares however busy the clients are."""
+DISTANT_WITHIN = 0.5
+"""Seconds for which a distant member may delay the main site."""
 _STOOD_STILL = 0.5
 """Seconds between two ticks."""
 FIRST_PAUSE, LONGEST_PAUSE, STALLS_COUNT_FOR = 5.0, 600.0, 3600.0
@@ -99,7 +101,10 @@ class Upkeep:
     def _check_peer(self, peer: Peer, now: float) -> None:
         settings = self._settings
         if peer.link is not None:
-            if now - peer.heard_at >= settings.member_timeout:
+            timeout = max(settings.member_timeout, settings.stall if peer.distant else 0.0)
+            if peer.distant and self._delays_others(peer, now):
+                self._members.lose(peer, "the main site would have to wait for it")
+            elif now - peer.heard_at >= timeout:
                 self._members.lose(peer, f"silent for {now - peer.heard_at:.1f} s")
             elif limit := self._stalled(peer, now):
                 _pause(peer, now)
@@ -120,6 +125,20 @@ class Upkeep:
             else:
                 self._members.ask(peer, False)
 
+    def _delays_others(self, peer: Peer, now: float) -> bool:
+        """Whether a full activity log, or a neighbour's return, has waited long for its flush."""
+        neighbours = (one for one in self._members.peers.values() if not one.distant)
+        returning = peer.counts and any(
+            one.phase is Phase.RESYNCING and one.flushed >= one.settling > peer.flushed
+            for one in neighbours
+        )
+        lags = peer.phase in FED and peer.flushed < self._stream.synced
+        if not (returning or (lags and self._stream.disk.activity.pressed)):
+            peer.awaited_since = None
+        elif peer.awaited_since is None:
+            peer.awaited_since = now
+        return peer.awaited_since is not None and now - peer.awaited_since >= DISTANT_WITHIN
+
     def _excuse(self, passed: float, now: float) -> None:
         """We stood still ourselves: what the members said meanwhile is not heard yet."""
         for peer in self._members.peers.values():
@@ -129,7 +148,7 @@ class Upkeep:
     def _listen(self, peer: Peer, now: float) -> None:
         """Tell of a silence early, while it may still be a stall."""
         silence = now - peer.heard_at
-        silent = peer.phase in FED and silence >= self._settings.suspect_after
+        silent = peer.phase in FED and not peer.distant and silence >= self._settings.suspect_after
         if silent and not peer.silent:
             self._ports.report(MemberSilent(peer.name, silence))
         peer.silent = silent

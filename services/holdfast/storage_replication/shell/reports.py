@@ -100,7 +100,8 @@ class Reports:
         """What is known of others ends: they were removed."""
         for known in self.signals.failing:
             gone = known.entity == volume_entity(volume) and known.node not in members
-            if gone and known.probe == ProbeName.REPLICA.of(known.node):
+            about = (ProbeName.REPLICA.of(known.node), ProbeName.DISTANT_LAG.of(known.node))
+            if gone and known.probe in about:
                 seen = Observation(
                     volume=volume,
                     epoch=epoch,

@@ -2,12 +2,16 @@
 
 from collections.abc import Iterator
 from ipaddress import ip_interface
-from typing import Annotated
+from typing import Annotated, Self
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.events.fields import Name
 from holdfast.kinds import claiming
 from holdfast.kinds.section import Claim, Fault, ResourceSection
+from holdfast.structs import replace
+
+Address = Annotated[str, Meta(min_length=2, max_length=64)]
 
 
 class AddressResource(
@@ -20,8 +24,17 @@ class AddressResource(
 ):
     """An IPv4 or IPv6 address that moves with the group, for clients to connect to."""
 
-    address: Annotated[str, Meta(min_length=2, max_length=64)]
+    address: Address
     interface: Annotated[str, Meta(min_length=1, max_length=15)] | None = None
+    address_on: Annotated[dict[Name, Address], Meta(max_length=15)] | UnsetType = UNSET
+
+    def on_node(self, node: str) -> Self:
+        """With the address that it has there, on the interface of that address's network."""
+        if not self.address_on:
+            return self
+        if node not in self.address_on:
+            return replace(self, address_on=UNSET)
+        return replace(self, address=self.address_on[node], interface=None, address_on=UNSET)
 
     def claims(self) -> list[Claim]:
         """The address, on whichever interface."""
@@ -33,6 +46,9 @@ class AddressResource(
 
     def faults(self) -> Iterator[Fault]:
         """An address that cannot be one."""
+        for node in self.address_on or ():
+            for fault in self.on_node(node).faults():
+                yield Fault(f"address_on.{node}", fault.problem, fault.cure)
         try:
             found = ip_interface(self.address)
         except ValueError as error:
@@ -61,5 +77,6 @@ MEANINGS = {
     "AddressResource": {
         "address": "e.g. `10.0.0.10/24`; without a prefix length, that of the node's network",
         "interface": "where it is put; without it, the one whose network it belongs to",
+        "address_on": 'another address on some nodes, e.g. `{ gamma = "10.1.0.10/24" }`',
     },
 }

@@ -19,8 +19,8 @@ UNITS = Path("/etc/systemd/system")
 MARKS = Path("/run/holdfast/units")
 _DROP_IN = """\
 # Made by Holdfast, which starts {unit} on one node of the cluster at a time.
-# To run it without Holdfast: take it out of the cluster file, delete this file, and run
-# systemctl daemon-reload
+# Do not delete this file: the unit would start without the data that is on its volume.
+# `holdfast unprotect` gives the unit back, and `holdfast rescue` runs it without the cluster.
 [Unit]
 ConditionPathExists={mark}
 """

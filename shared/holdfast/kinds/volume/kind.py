@@ -18,11 +18,14 @@ from holdfast.kinds.base import (
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.section import VolumeResource
 from holdfast.local import action_time, block_device
+from holdfast.rescue.orders import StorageSocket
 from holdfast.wire import Acknowledged, VolumeOrder
 from holdfast.workloads.footprint import Device, Footprint
 
 LONGEST_REQUEST = 5.0
 RETRY_AFTER = 0.2
+DRAIN_SHARE = 0.7
+"""Of the stop's time. A release that used all of it would count as a failed stop."""
 
 
 def make(config: VolumeResource, site: Site) -> "VolumeKind":
@@ -35,7 +38,13 @@ class VolumeKind:
     """Orders go to this node's own storage service; a refusal is final, silence is not."""
 
     def __init__(
-        self, config: VolumeResource, *, node: str, boot: str, bus: Bus, served: str = ""
+        self,
+        config: VolumeResource,
+        *,
+        node: str,
+        boot: str,
+        bus: Bus | StorageSocket,
+        served: str = "",
     ) -> None:
         self._config, self._node, self._boot, self._bus = config, node, boot, bus
         self._served = served
@@ -87,6 +96,7 @@ class VolumeKind:
             incident=run.incident,
             cause=run.cause,
             move=run.move or UNSET,
+            drain=DRAIN_SHARE * run.timeout if run.leaves_site else UNSET,
         )
         if run.move and action in ("activate", "release") and order == self._done:
             return  # it was begun alongside the group's first volume, and a paused guest waits

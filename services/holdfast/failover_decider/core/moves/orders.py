@@ -48,6 +48,7 @@ def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
                 leader_term=step.state.leadership.term,
                 patience=extra_start_time(step.state, view, step.now) if action == "start" else 0.0,
                 handover=_handover(step.state, view) or msgspec.UNSET,
+                leaves_site=_leaves_site(step.state, view) or msgspec.UNSET,
                 unrestored=view.record.intent.unrestored if action == "start" else msgspec.UNSET,
                 live=_migration(view),
             )
@@ -88,6 +89,13 @@ def _migration(view: GroupView) -> Migration | msgspec.UnsetType:
     peer = intent.target if intent.live == "sending" else intent.origin
     assert peer is not None
     return Migration(move=intent.id, peer=peer)
+
+
+def _leaves_site(state: State, view: GroupView) -> bool:
+    intent, owner = view.record.intent, view.record.owner or ""
+    if intent is None or action_of(view) != "stop":
+        return False
+    return intent.target in state.cluster.distant_from(owner)
 
 
 def _handover(state: State, view: GroupView) -> bool:

@@ -6,6 +6,8 @@ the vote. Nobody waits for a leader whose host is proven dead: the proof opens t
 
 import random
 
+from msgspec import UNSET
+
 from holdfast.events.fields import service_entity
 from holdfast.events.ownership import LeaderElected, LeaderLost
 from holdfast.failover_decider.core.messages import AskVoters, FenceDone, LeaderSeen, PrepareStreams
@@ -142,6 +144,20 @@ def on_recording(step: Step, possible: bool, unlogged: tuple[str, ...] = ()) -> 
         step.do(AskVoters(release))
 
 
+def on_rescues_checked(step: Step, lasts: float) -> None:
+    """Only a leader starts and fences, so nobody leads a cluster that a rescue has replaced."""
+    step.state = replace(step.state, may_lead_until=step.now + lasts)
+    if not lasts and step.state.leading:
+        _make_room(step, "a group was rescued on another host")
+    elif not lasts and step.state.candidate_since:
+        _withdraw(step)
+
+
+def knows_of_no_rescue(state: State, now: float) -> bool:
+    """True in the journal of an earlier version, too."""
+    return state.may_lead_until is UNSET or now < state.may_lead_until
+
+
 def _forget_events(state: State, events: tuple[str, ...]) -> State:
     """Drop these events from what outlasts a leadership, so that they are emitted again."""
     if state.diagnosed:
@@ -258,7 +274,7 @@ def _make_room(step: Step, reason: str) -> None:
 
 def _may_stand(step: Step) -> bool:
     state = step.state
-    if not (votes(state) and state.recording):
+    if not (votes(state) and state.recording and knows_of_no_rescue(state, step.now)):
         return False
     suspicion = _deposed(state)
     free_at = suspicion.raised if suspicion else max(state.stand_at, state.started)

@@ -11,7 +11,7 @@ from holdfast.diagnosis import advisory
 from holdfast.events.fields import Health, Layer, volume_entity
 from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.core.placement import constraints, copies, layers
+from holdfast.failover_decider.core.placement import constraints, copies, layers, sites
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
@@ -56,6 +56,7 @@ def choose(
     for name in state.cluster.groups[group].nodes:
         view = state.nodes[name]
         reason = _unfit(state, group, view, now, tried, home, orderly)
+        reason = reason or sites.forbid(state, group, name, wanted)
         if reason is None and against is not None:
             reason = against(view)[:1000] or None
         if reason is None:
@@ -114,9 +115,11 @@ def only_failed_standbys(state: State, view: GroupView, now: float) -> str:
     return "; ".join(failed) if all(failed) else ""
 
 
-def why_not(state: State, group: str, node: str, now: float) -> str:
-    """Why a node may not run a group now; empty if it may."""
-    return _unfit(state, group, state.nodes[node], now, [], None, orderly=False) or ""
+def why_not(state: State, group: str, node: str, now: float, *, asked: bool = False) -> str:
+    """Why a node may not run a group now; empty if it may. `asked`: by an operator's switchover."""
+    across = asked and node in state.cluster.distant_from(state.groups[group].record.owner or "")
+    unfit = _unfit(state, group, state.nodes[node], now, [], None, orderly=across)
+    return unfit or sites.forbid(state, group, node, node if asked else None) or ""
 
 
 def _unfit(

@@ -10,7 +10,7 @@ from holdfast.events.ownership import MoveKind
 from holdfast.failover_decider.core.messages import Answer, GroupAsked
 from holdfast.failover_decider.core.moves.preflight import held, unstoppable
 from holdfast.failover_decider.core.moves.writing import carry_out
-from holdfast.failover_decider.core.placement import constraints, layers
+from holdfast.failover_decider.core.placement import constraints, layers, sites
 from holdfast.failover_decider.core.placement.placement import Choice, choose
 from holdfast.failover_decider.core.rules import live, reports, unmanaged
 from holdfast.failover_decider.core.rules.verdicts import (
@@ -50,6 +50,11 @@ def on_group_asked(step: Step, asked: GroupAsked) -> None:
         step.do(Answer(asked.number, Refused(reason=text)))
         return
     root = step.emit(request_event(request), group_entity(request.group))
+    if request.action == "start" and sites.awaited(step.state, view.group):
+        step.state = sites.release(step.state, [view.group])
+        if view.record.owner is not None:  # the rules for a lost owner go on from here
+            step.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+            return
     if (starting := _starts_already(view, request)) is not None:
         step.do(Answer(asked.number, starting))
         return

@@ -27,7 +27,10 @@ def next_epoch(state: State, view: GroupView) -> int:
     }
     copies = [one for node in state.nodes.values() for one in node.volumes if one.volume in volumes]
     reported = [report.epoch for _, report in of_group(state, view.group)]
-    return max([view.record.epoch, *reported, *(one.epoch for one in copies)]) + 1
+    return (
+        max([view.record.epoch, state.rebuilt_at or 0, *reported, *(one.epoch for one in copies)])
+        + 1
+    )
 
 
 def of_group(state: State, group: str) -> list[tuple[NodeView, GroupReport]]:

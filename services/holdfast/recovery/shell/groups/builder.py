@@ -24,6 +24,7 @@ from holdfast.recovery.shell.groups.wrappers import ChangedKind, ConfirmedKind, 
 from holdfast.recovery.shell.journal import Journal
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.recovery.shell.turns import Turns
+from holdfast.rescue.orders import StorageSocket
 from holdfast.structs import replace
 from holdfast.workloads.deadman import DeadMan
 
@@ -34,7 +35,7 @@ class Builder:
     def __init__(
         self,
         *,
-        bus: Bus,
+        bus: Bus | StorageSocket,
         journal: Journal,
         dead_man: DeadMan,
         emitter: Emitter,

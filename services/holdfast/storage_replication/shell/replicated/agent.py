@@ -25,6 +25,7 @@ from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.arrival import Arrivals
 from holdfast.storage_replication.shell.replicated.catch_up import CatchUp
 from holdfast.storage_replication.shell.replicated.client import DataPathFailed
+from holdfast.storage_replication.shell.replicated.distant import DistantCopies
 from holdfast.storage_replication.shell.replicated.events import publish_event
 from holdfast.storage_replication.shell.replicated.generations import Generations
 from holdfast.storage_replication.shell.replicated.growth import Growth
@@ -92,6 +93,7 @@ class Agent:
             copy, record_store, self.supervisor, self.role, reports, self._lock, lambda: self.in_use
         )
         self.member_sync = MemberSync(copy, record_store, self.supervisor)
+        self.distant = DistantCopies(copy, reports)
         self.growth = Growth(copy, record_store, self.supervisor, reports)
 
     @property
@@ -224,7 +226,11 @@ class Agent:
             return self._refuse(order, problem)
         if order.move:
             self._generations.hand_over()
-        complete = await self.role.leave()
+            complete = await self.role.leave(distant=0.0)
+        elif order.drain:
+            complete = await self.role.leave(order.drain, order.drain)
+        else:
+            complete = await self.role.leave()
         self._unserved = ""
         if not (known.active and known.mark.boot == self._boot):
             await self.arrivals.discard()
@@ -281,6 +287,7 @@ class Agent:
                     self.reports.member(self.volume, state.epoch, name, lacks)
             self.reports.only_members(self.volume, state.epoch, record.members)
             self._set_changes.reconcile(record, state)
+            self.distant.measure(record, state)
         else:
             self.reports.forget_members(self.volume)
 

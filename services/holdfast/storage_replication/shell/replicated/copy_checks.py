@@ -20,12 +20,12 @@ EVERY = 10.0
 
 def risk(copy: LocalCopy) -> str:
     """Why the copy would not last through a promotion, a restart or more writes; else empty."""
-    data, name = Path(copy.config.members[copy.node].path), f"{copy.volume} {copy.node}"
+    data = Path(copy.config.members[copy.node].path)
     for path in (data, copy.folder / SUPERBLOCK, copy.folder / INSTANCE):
         if not path.exists():
             return (
                 f"{path} is gone on {copy.node}: with the group on another node, run `holdfast "
-                f"volume members remove {name}`, then `members add --overwrite`"
+                f"replace {copy.node}`"
             )
     if problem := unwritable(copy.folder):
         return f"on {copy.node}, {problem}"

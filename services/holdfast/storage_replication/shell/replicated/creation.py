@@ -8,6 +8,7 @@ the bucket refuses a second one.
 
 import asyncio
 import contextlib
+import logging
 import os
 import stat
 from collections.abc import Callable, Mapping
@@ -29,6 +30,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.renewal import first_record
 from holdfast.storage_replication.shell.reports import Cause, Reports
 from holdfast.storage_replication.shell.worker import StillHanging, Worker
 from holdfast.wire.volumes import BlankCopy, VolumePulse
@@ -42,6 +44,8 @@ SCAN_AGAIN = 5.0
 DEVICES = Path("/dev")
 CREATE_WITHIN = 8.0
 POLL_INTERVAL = 1.0
+
+_log = logging.getLogger("holdfast.storage")
 
 
 class _Scanned(NamedTuple):
@@ -85,7 +89,7 @@ class BlankScan:
         if mark.epoch:
             return (
                 f"{copy.node} served it at epoch {mark.epoch}, and its record is not there any "
-                "more: see `Lost records` in docs/volumes.md"
+                "more: see `Lost records` in docs/disaster.md"
             )
         return copy.of_another_record("")
 
@@ -221,6 +225,8 @@ class AutoCreation:
         """Until there is a record, which this service or any other has made."""
         await self._record_store.loaded.wait()
         while self._record_store.record(self._copy.volume) is None:
+            if await self._rebuild():
+                break
             await self._survey.scan()
             self._report()
             if not self.problem and self._copy.node == self._own.members[0]:
@@ -234,6 +240,16 @@ class AutoCreation:
                     async with asyncio.timeout(POLL_INTERVAL):
                         await self._news.wait()
         self.blank = None
+
+    async def _rebuild(self) -> bool:
+        """Whether the record was created that `holdfast rebuild` has left for this copy."""
+        try:
+            if record := await asyncio.to_thread(first_record, self._copy):
+                await self._record_store.create(record, within=CREATE_WITHIN)
+        except (HoldfastError, OSError) as error:
+            _log.warning("volume %s has no record yet: %s", self._copy.volume, error)
+            return False
+        return record is not None
 
     def _report(self) -> None:
         before = (self.blank, self.problem)

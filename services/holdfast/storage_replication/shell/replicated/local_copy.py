@@ -41,6 +41,10 @@ class LocalCopy(msgspec.Struct, kw_only=True):
     """Seconds of silence until a member is lost."""
     frozen_after: float
     """Seconds without a word of the data path after which it stands still."""
+    distant: list[str] = []
+    """The members at another site than this one."""
+    alone: bool = False
+    """Of a rescue: no other member can connect, so only clients over TCP need keys."""
 
     @property
     def control_socket(self) -> Path:
@@ -95,7 +99,8 @@ class LocalCopy(msgspec.Struct, kw_only=True):
             port=port,
             instance=instance,
             counts=record.counts(name),
-            asynchronous=self.config.mode == "async",
+            asynchronous=self.config.mode == "async" or name in self.distant,
+            distant=name in self.distant,
             before=name in record.before,
             generation=record.members[name].generation,
             differs=any(differences.known(record, one)[0] for one in (name, self.node)),
@@ -108,13 +113,14 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         found = [sys.executable, "-m", "holdfast.storage_replication.data_path"]
         found += ["--volume", self.volume, "--file", own.path, "--folder", str(self.folder)]
         found += ["--member", self.node, "--uuid", record.uuid, "--size", str(record.size)]
-        found += ["--listen", _joined(host, port), "--unix", str(self.socket)]
+        found += ["--alone"] if self.alone else ["--listen", _joined(host, port)]
+        found += ["--unix", str(self.socket)]
         if own.nbd_port is not None:
             found += ["--tcp", _joined(host, own.nbd_port)]
         known = record.members[self.node]
         if known.blank or not (known.overwrite or record.counts(self.node)):
             found.append("--blank")
-        if self.tls:
+        if self.tls and (own.nbd_port is not None or not self.alone):
             found += ["--secrets", str(self.secrets)]
         return found
 
@@ -139,7 +145,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         resyncing = ", in the middle of a resync" if found.resyncing else ""
         return (
             f"{self.node} has a copy of it at epoch {found.epoch}{resyncing}, under a record that "
-            f"is not there any more ({found.uuid}): see `Lost records` in docs/volumes.md"
+            f"is not there any more ({found.uuid}): see `Lost records` in docs/disaster.md"
         )
 
     def of_a_removed_volume(self) -> str:
@@ -201,6 +207,7 @@ def local_copy_of(
         # Nothing is wrong with a member whose stall moves nothing else.
         member_timeout=config.member_timeout or timing.stall,
         frozen_after=timing.frozen_after,
+        distant=[name for name in cluster.distant_from(node) if name in config.members],
     )
 
 

@@ -20,7 +20,7 @@ from holdfast.storage_replication.core.pulse import pulse
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.filesystems import FilesystemGrowth
 from holdfast.storage_replication.shell.record_store import RecordStore
-from holdfast.storage_replication.shell.replicated import copy_checks, removal
+from holdfast.storage_replication.shell.replicated import copy_checks, last_known, removal
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.creation import AutoCreation
 from holdfast.storage_replication.shell.replicated.local_copy import (
@@ -75,6 +75,14 @@ def register_gauges(telemetry: "Telemetry", agents: Collection[Agent]) -> None:
     """Report them from now on."""
     for gauge in GAUGES:
         telemetry.gauges(gauge.name, gauge.unit, partial(_read_gauge, gauge, agents))
+    telemetry.gauges("holdfast.volume.rescue.loss", "s", partial(_rescue_losses, agents))
+
+
+def _rescue_losses(agents: Collection[Agent]) -> Values:
+    for agent in list(agents):
+        state = agent.supervisor.state
+        for member, seconds in agent.distant.losses().items() if state and state.leads else ():
+            yield seconds, {VOLUME: agent.volume, MEMBER: member}
 
 
 def _read_gauge(gauge: Gauge, agents: Collection[Agent]) -> Values:
@@ -123,6 +131,7 @@ class ReplicatedVolumes:
                     size=config.size,
                     nbd_clients=config.nbd_clients,
                     verify_every=config.verify_every,
+                    distant_lag=config.distant_lag,
                 )
                 agent.growth.wake()
         return new
@@ -172,6 +181,7 @@ class ReplicatedVolumes:
                 spawn(self._filesystems[name].run(), f"file system of {name}"),
                 spawn(self._verifications[name].run(), f"verifies of {name}"),
                 spawn(copy_checks.run(agent), f"files of {name}"),
+                spawn(last_known.run(agent), f"state of {name}"),
             ]
             if (record := self.record_store.record(name)) is not None:
                 agent.recorded(record)
@@ -218,10 +228,12 @@ class ReplicatedVolumes:
             agent.lease(lease)
 
     async def _found(self, names: list[str], spawn: Spawn) -> None:
-        """Once the records are seen: make what is new. Others are heard for that only."""
+        """Once the records are seen: make what is new. Others are heard for that, and for distant
+        copies."""
         await self.record_store.loaded.wait()
         new = [name for name in names if name in self.agents and not self.record_store.record(name)]
-        others = {node for name in new for node in self.agents[name].copy.config.members}
+        distant = [name for name, agent in self.agents.items() if agent.copy.distant]
+        others = {node for name in new + distant for node in self.agents[name].copy.config.members}
         for node in sorted(others - {self._rt.place} - self._subscribed):
             self._subscribed.add(node)
             await self._rt.bus.subscribe(subjects.pulse(node), Pulse, self._on_pulse)
@@ -234,6 +246,7 @@ class ReplicatedVolumes:
             for one in pulse.volumes:
                 if one.volume in self._creations:
                     self._creations[one.volume].on_pulse(pulse.node, one)
+                    self.agents[one.volume].distant.hear(one)
 
     def pulses(self) -> list[VolumePulse]:
         """How the volumes stand."""
@@ -248,7 +261,7 @@ class ReplicatedVolumes:
         differs, differs_from = differences.known(record, copy.node) if record else (0, "")
         state = agent.supervisor.state
         return replace(
-            pulse(copy, record, agent.supervisor.state, problem, now, creation.blank),
+            agent.distant.shown(pulse(copy, record, state, problem, now, creation.blank)),
             differs=differs,
             differs_from=differs_from,
             undoes_repairs=state is not None and state.version > 0,

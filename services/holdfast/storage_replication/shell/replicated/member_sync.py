@@ -84,5 +84,8 @@ def apart(copy: LocalCopy, record: VolumeRecord, state: State) -> bool:
     """Whether a primary knows other members, or other copies, than the record of its epoch."""
     if not state.leads or (record.primary, record.epoch) != (copy.node, state.epoch):
         return False
+    hosts = {name: host for name, (host, _) in copy.hosts.items()}
+    if any(one.host and hosts.get(n, one.host) != one.host for n, one in state.members.items()):
+        return True  # the member's place has a new address
     named = {name: one.instance for name, one in record.members.items() if name != copy.node}
     return named != {name: one.instance for name, one in state.members.items()}

@@ -12,6 +12,7 @@ from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.client import Client
+from holdfast.storage_replication.shell.replicated.renewal import renew
 from holdfast.storage_replication.shell.reports import Cause
 from holdfast.volumes import LOSS_VALID_FOR, VolumeRecord
 from holdfast.wire.volumes import (
@@ -60,6 +61,8 @@ async def _done(agent: Agent, request: VolumeRequest, cause: Cause, compare: Com
     match request:
         case CreateVolume():
             return await _create(agent, request, cause)
+        case ChangeMember(action="renew"):
+            return await renew(agent, cause)
         case ChangeMember():
             return await _member(agent, request, cause)
         case ResizeVolume():
@@ -84,8 +87,7 @@ async def _create(agent: Agent, request: CreateVolume, cause: Cause) -> str:
         raise ChangeRefused(
             problem,
             place=f"volume {agent.volume}",
-            cure="if this copy has all, stop storage_replication and its data path here, delete "
-            f"{copy.folder}, and create it again",
+            cure="run `holdfast rebuild --new-records`",
         )
     record = membership.create(
         agent.volume,

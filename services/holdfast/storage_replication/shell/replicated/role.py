@@ -36,6 +36,7 @@ PROMOTE_WITHIN = 20.0
 DEMOTE_WITHIN = 6.0
 INTERRUPT_WITHIN = 0.2
 """Seconds for the last flush of a primary without clients whose group starts."""
+DISTANT_WITHIN = 0.4
 COMPLETE_WITHIN = 3.0
 READY_WITHIN = 3.0
 RESTORE_SOCKET = "restore.sock"
@@ -131,7 +132,11 @@ class Role:
         """The record that names this node, and `Promotion.kept_from`. `idle`: without clients."""
         copy = self._copy
         seen = self._record_store.record(self._volume)
-        others = [name for name in (seen.in_sync if seen else []) if name != copy.node]
+        others = [
+            name
+            for name in (seen.in_sync if seen else [])
+            if name not in (copy.node, *copy.distant)
+        ]
         present = await reachable(copy, others, state.primary if state.primary_silent else "")
         found: list[tuple[VolumeRecord, Promoted]] = []
         at = clock.wall_time()
@@ -167,6 +172,7 @@ class Role:
                 at=at,
                 restore=restore,
             )
+            own = own._replace(record=transitions.without_distant(own.record, copy.distant, at))
             _require_known(copy, own.record)
             found.append((record, own))
             return generations.accept(replace(own.record, released=idle), latest)
@@ -206,16 +212,20 @@ class Role:
             )
             self._reports.publish(self._volume, data, cause)
 
-    async def leave(self, deadline: float = DEMOTE_WITHIN - 1.0) -> list[str]:
+    async def leave(
+        self, deadline: float = DEMOTE_WITHIN - 1.0, distant: float = DISTANT_WITHIN
+    ) -> list[str]:
         """On return nothing is served here; the async members that have everything. Raises
-        DataPathFailed if that is not sure. `deadline`: seconds for the last flush."""
+        DataPathFailed if that is not sure. `deadline`: seconds for the last flush; `distant`: those
+        of them that members at another site get."""
         client = self._supervisor.client
         if client is None:
             await self._end_unheard()
             return []
         try:
             done = await client.order(
-                lambda number: Demote(id=number, deadline=deadline), within=DEMOTE_WITHIN
+                lambda number: Demote(id=number, deadline=deadline, distant=distant),
+                within=max(DEMOTE_WITHIN, deadline + 1.0),
             )
             if done.warning:
                 _log.warning("volume %s: %s", self._volume, done.warning)

@@ -1,0 +1,256 @@
+"""`holdfast rebuild`: a whole cluster again, after a rescue or the loss of its keys."""
+
+import dataclasses
+import os
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import Parameter
+
+from holdfast.client.connection import state_folder
+from holdfast.config.load import load
+from holdfast.console.commands import keys_rotate
+from holdfast.console.commands.replace import Replacement, confirm_off
+from holdfast.console.deploy import cluster_file, custody
+from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.drivers import or_own
+from holdfast.console.deploy.home import SETTINGS, Home, Settings, exclusive
+from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
+from holdfast.console.deploy.remote import Remote
+from holdfast.console.deploy.rollout import USUAL, Options, begin
+from holdfast.console.deploy.running import AGAIN, report
+from holdfast.console.disaster import (
+    asking,
+    key_folder,
+    local,
+    rebuild_plan,
+    sighting,
+    sources,
+    survivors,
+)
+from holdfast.console.disaster import new_records as recreating
+from holdfast.console.disaster.asking import ASK, Consent, Fence
+from holdfast.console.disaster.rebuild_plan import NEW_KEYS, Plan
+from holdfast.console.disaster.survivors import Machines, Survivor
+from holdfast.console.provision.files import delete_folder, folder, unwritable
+from holdfast.console.provision.unfinished import rotating
+from holdfast.errors import HoldfastError
+from holdfast.ids import uuid7
+from holdfast.keys.operators import REGISTER
+from holdfast.structs import replace
+
+
+@Parameter(name="*")
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class How:
+    """What the new cluster is made from."""
+
+    source: Annotated[str | None, Parameter(name="--from")] = None
+    """The surviving host whose configuration counts, as [USER@]ADDRESS: default this one."""
+    package: Path | None = None
+    """The wheels for blank machines. Default: the package or release of this command."""
+    fence: Fence = ()
+    new_records: bool = False
+    """Make new records although a leader answers, because the old ones are lost."""
+    discard: tuple[str, ...] = ()
+    """A host whose rescue was a mistake: its copies do not count. May be repeated."""
+
+
+AS_FOUND = How()
+
+
+async def rebuild(
+    *places: str, how: How = AS_FOUND, consent: Consent = ASK, options: Options = USUAL
+) -> int:
+    """Make a whole cluster again, with new keys, after a rescue or when the keys are lost.
+
+    It works over ssh, and installs blank machines. After a rescue, or without a majority, it makes
+    new records around the surviving data, and restarts the groups once. Otherwise they run on.
+    The keys go to --state, by default to a folder of the cluster's name in your home. It deletes no
+    data. If it is interrupted, run it again. Exit code 0: done; 1: declined; 2: refused or failed.
+
+    Parameters
+    ----------
+    places
+        Places whose machine has a new address, as alpha=10.0.0.7.
+    """
+    addresses = dict(cluster_file.pair(one, "PLACE") for one in places)
+    named = state_folder(options.state) if options.state or "HOLDFAST_HOME" in os.environ else None
+    source, user = await _source(how.source, named, addresses)
+    home = _home(named, parsed(source.text()).cluster.name)
+    options = dataclasses.replace(options, state=home)
+    plan = rebuild_plan.unfinished(home)
+    text = (
+        as_text(plan.text)
+        if plan
+        else cluster_file.with_machines(source.text(), addresses, how.fence)
+    )
+    machines = await survivors.find(parsed(text), user)
+    try:
+        if plan and not any(one.mark().running() for one in machines.survivors.values()):
+            if consent.declines(["An interrupted rebuild goes on, with its plan."], "Go on?"):
+                return consent.declined
+        else:
+            plan = replace(await _plan(text, source, machines, how, user), reason=consent.reason)
+            if not plan.new_records and (home / REGISTER).exists():
+                return _not_needed(plan, home)
+            shown = rebuild_plan.lines(plan, as_text(plan.text), machines, home)
+            if consent.declines(shown, "Rebuild it?"):
+                return consent.declined
+            with exclusive(folder(home)):
+                plan = await _prepare(plan, home, machines, how, options)
+        await _carry_out(plan, home, how, options)
+    except OSError as error:
+        raise unwritable(Path(error.filename or home), error) from error
+    report(f"The cluster is rebuilt. Its folder is {home}", style="green")
+    for name in plan.absent:
+        report(f"When {name} has a machine again: holdfast replace {name} --state {home}")
+    custody.warn(home)
+    return 0
+
+
+async def _source(
+    given: str | None, home: Path | None, addresses: dict[str, str]
+) -> tuple[Survivor, str]:
+    """The host of `--from`, and the user for ssh. A place's name stands for its address."""
+    here, cure = local.find(), "run this as root on a surviving host, or give --from ADDRESS"
+    if not (given := given or (here.place if here else "")):
+        raise HoldfastError("no place is found here", place="this machine", cure=cure)
+    user, _, name = given.rpartition("@")
+    user = user or (Home(home).settings().ssh_user if home else "root")
+    Settings(ssh_user=user).check()
+    known = (
+        here.cluster
+        if here
+        else load(home / CLUSTER)
+        if home and (home / CLUSTER).exists()
+        else None
+    )
+    addresses = {n: one.address for n, one in (known.places() if known else {}).items()} | addresses
+    found = await survivors.look_at(Remote(name, addresses.get(name, name), user))
+    if found is None:
+        raise HoldfastError("is a blank machine", place=name, cure=cure)
+    return found, user
+
+
+def _home(named: Path | None, cluster: str) -> Path:
+    home = named or Path.home() / cluster
+    other = (home / CLUSTER).exists() and load(home / CLUSTER).cluster.name != cluster
+    if other or (home / "place.env").exists() or (home / "failover_decider.nk").exists():
+        problem, cure = (
+            "belongs to another cluster, or to a place",
+            "give a new folder with --state",
+        )
+        raise HoldfastError(problem, place=str(home), cure=cure)
+    return home
+
+
+async def _plan(text: str, source: Survivor, machines: Machines, how: How, user: str) -> Plan:
+    rebuild_plan.require_majority(text, machines)
+    for name in {source.place, *how.discard} - machines.survivors.keys():
+        cure = (
+            f"the survivors are {', '.join(machines.survivors)}; give new addresses as NAME=ADDRESS"
+        )
+        raise HoldfastError("is not found at its address", place=name, cure=cure)
+    left, old = any(one.mark().id for one in machines.survivors.values()), parsed(source.text())
+    plan = Plan(
+        id=uuid7(),
+        text=as_bytes(text),
+        source=source.place,
+        user=user,
+        reason="",
+        new_records=True,
+        blank=machines.blank,
+        absent=machines.absent,
+        fence=list(how.fence),
+        discard=list(how.discard),
+        rescues=[one for host in machines.survivors.values() for one in host.mark().rescues],
+    )
+    up = await sighting.with_bus(old)
+    if not (how.new_records or left):
+        with source.keys() as keys:
+            if any((await sighting.ask_leader(old, source.place, keys, up)).values()):
+                return replace(plan, new_records=False)
+    for name in (one for one in up if one not in machines.survivors):
+        problem = f"its old machine at {old.places()[name].address} is on, and may run groups"
+        raise HoldfastError(problem, place=name, cure="switch it off, or leave it its place")
+    chosen = sources.choose(parsed(text), machines.survivors, how.discard)
+    text = cluster_file.with_disabled(text, sources.without_data(parsed(text), chosen))
+    return replace(plan, text=as_bytes(text), copies=chosen)
+
+
+def _not_needed(plan: Plan, home: Path) -> int:
+    for name in plan.blank:
+        cure = f"run `holdfast replace {name}`; if these keys are outdated, give a new --state"
+        raise HoldfastError("has keys, and the cluster has a leader", place=str(home), cure=cure)
+    report(f"nothing was changed: the cluster has a leader, and {home} has keys")
+    report("For lost records give --new-records, and for outdated keys a new folder with --state.")
+    return 0
+
+
+async def _prepare(plan: Plan, home: Path, machines: Machines, how: How, options: Options) -> Plan:
+    """Make the keys, and halt the survivors if need be. An interruption begins anew."""
+    delete_folder(home / rebuild_plan.FOLDER)
+    folder(home / rebuild_plan.FOLDER)
+    out, source = home / NEW_KEYS, machines.survivors[plan.source]
+    settings = key_folder.settings_of(source, plan.user)
+    if (home / SETTINGS).exists():
+        settings = replace(
+            Home(home).settings(), image=settings.image, ssh_user=plan.user, exposed={}
+        )
+    if plan.new_records:
+        key_folder.with_new_keys(out, text := as_text(plan.text), machines)
+    else:
+        key_folder.with_old_keys(out, text := source.text(), machines, source)
+    key_folder.complete(out, text, machines, settings, home)
+    if plan.new_records:
+        staged = dataclasses.replace(options, state=out)
+        async with begin(staged, "rebuild", or_own(how.package)) as rollout:
+            plan = await recreating.halt(rollout, plan, machines)
+    plan.store(home)
+    return plan
+
+
+async def _carry_out(plan: Plan, home: Path, how: How, options: Options) -> None:
+    with exclusive(home):
+        key_folder.put_in_place(home / NEW_KEYS, home, home / "before-rebuild" / plan.id)
+    if not plan.new_records:
+        await _with_old_records(plan, home, or_own(how.package), options)
+    async with begin(options, "rebuild", or_own(how.package)) as rollout:
+        if plan.new_records:
+            await recreating.start(rollout, plan)
+        bus, file = (await rollout.cluster()).bus, parsed(rollout.text)
+        for count, one in list(enumerate(plan.rescues, 1))[plan.recorded :]:
+            about = {"group": one.group, "node": one.node, "by": one.operator, "at": one.at}
+            await asking.record(bus, file, "rescue", **about, reason=one.reason, loss=one.loss)
+            replace(plan, recorded=count).store(home)
+        about = {"source": plan.source, "records": "new" if plan.new_records else "kept"}
+        await asking.record(
+            bus, file, "rebuild", **about, discard=",".join(plan.discard), reason=plan.reason
+        )
+        delete_folder(home / rebuild_plan.FOLDER)
+
+
+async def _with_old_records(plan: Plan, home: Path, package: Path | None, options: Options) -> None:
+    """Get in with the new operator's key, replace the lost places, and then all old keys."""
+    wanted = parsed(as_text(plan.text))
+    if not rotating(home):
+        async with begin(options, "rebuild", package) as rollout:
+            for name in wanted.places().keys() - {*plan.blank, *plan.absent}:
+                files = rollout.home.bundle(rollout.text, name)
+                await rollout.home.remote(rollout.text, name).run(rollout.steps.install_keys, files)
+            for name in (*plan.absent, *plan.blank):
+                if name not in rollout.home.admitted(wanted):
+                    await confirm_off(rollout, name)
+        for name in plan.blank:
+            async with begin(options, f"replace {name}", package) as rollout:
+                in_use, address = await rollout.in_use(), {name: wanted.places()[name].address}
+                rollout.text = cluster_file.with_machines(in_use, address, plan.fence)
+                found = await survivors.look_for(wanted, name, plan.user)
+                job = Replacement(rollout, in_use, name, found, options)
+                job.plan(await (await rollout.cluster()).status())
+                await job.carry_out(plan.reason)
+    how = keys_rotate.How(yes=True, pause=False, timeout=options.timeout)
+    what = keys_rotate.What(everything=not rotating(home))
+    if await keys_rotate.rotate(what=what, how=how, which=Home(home).which):
+        raise HoldfastError("the lost keys still count", place="rebuild", cure=AGAIN)

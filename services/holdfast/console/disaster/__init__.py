@@ -1,0 +1,1 @@
+"""The parts of `holdfast replace`, `rescue` and `rebuild`: docs/design/disaster.md."""

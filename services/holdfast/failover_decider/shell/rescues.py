@@ -1,0 +1,53 @@
+"""Asks for rescues before this decider may lead, and tells old machines of this place's own."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sized
+
+from holdfast import clock
+from holdfast.failover_decider.core.messages import RescuesChecked
+from holdfast.failover_decider.core.state import State
+from holdfast.local import ticks
+from holdfast.local.stopping import unless_stopping
+from holdfast.rescue import files, notices
+from holdfast.rescue.mark import SUPERSEDED
+from holdfast.rescue.runtime import Standalone
+from holdfast.service import Runtime
+
+EVERY, AT_FIRST = 1.0, 0.1
+LASTS = 30.0
+"""Seconds. The finding is renewed at half of that, so no failover waits for a question."""
+
+_log = logging.getLogger("holdfast.decider")
+
+
+async def watch(
+    rt: Runtime,
+    state: Callable[[], State],
+    other_voters: Callable[[], Awaitable[Sized]],
+    feed: Callable[[RescuesChecked], None],
+) -> None:
+    """Until a rescue is found, or cancelled."""
+    others = [name for name in rt.cluster.places() if name != rt.place]
+    while True:
+        now = clock.monotonic()
+        left = (state().may_lead_until or 0.0) - now
+        # A rescued host's monitor is still heard, and its recovery is not.
+        hosts = [one for one in state().nodes.values() if one.node != rt.place]
+        heard = [now - one.recovery_heard < rt.timing.suspect_after for one in hosts]
+        # Silence means nothing while this machine's own network is not up.
+        renews = left < LASTS / 2 and (any(heard) or bool(await other_voters()))
+        if not all(heard) and (found := await notices.ask(rt.cluster, others, rt.secrets)):
+            break
+        if renews:
+            feed(RescuesChecked(LASTS))
+        await asyncio.sleep(ticks.until(EVERY) if renews or left > 0 else AT_FIRST)
+    _log.critical("%s: this place votes no more", found[0].sentence())
+    feed(RescuesChecked(0.0))
+    await asyncio.to_thread(files.store, rt.home.state / SUPERSEDED, found[0])
+
+
+async def main(rt: Standalone) -> None:
+    """All that the decider of a place does that has left its cluster."""
+    addresses = rt.cluster.places()[rt.place].all_addresses()
+    await unless_stopping(rt.stopping, notices.serve(addresses, rt.mark.notices), "notices")
