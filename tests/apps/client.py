@@ -45,6 +45,11 @@ class Client:
         before = self._acknowledged[: self._gap(since)[1]]
         self._excused.update(n for n, _ in before[len(before) - self._application.unsaved :])
 
+    def excuse_since(self, wall_time: float) -> None:
+        """The writes that were acknowledged between then and now may be lost."""
+        since = time.monotonic() - (time.time() - wall_time)
+        self._excused.update(number for number, at in self._acknowledged[:] if at > since)
+
     def longest_gap(self, since: int) -> float:
         """Seconds without an acknowledged write, since `count` was that number."""
         return self._gap(since)[0]

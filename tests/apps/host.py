@@ -43,6 +43,8 @@ class DebianHost(ContainerHost):
     loop_devices = 8
     routes = tunes = True
     sees_folder = False
+    board_works = True
+    """Whether its fence device answers."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         super().__init__(folder, namespace, name, octet)
@@ -94,15 +96,15 @@ class DebianHost(ContainerHost):
             finally:
                 self.root = mount_point
 
-    def save_disk(self) -> None:
+    def save_disk(self, name: str = "saved") -> None:
         """Keep the disk of a host that is off for `restore_disk`."""
         self._await_disk()
-        subprocess.run(["cp", "--sparse=always", self._image, self._room / "saved"], check=True)
+        subprocess.run(["cp", "--sparse=always", self._image, self._room / name], check=True)
 
-    def restore_disk(self) -> None:
+    def restore_disk(self, name: str = "saved") -> None:
         """Only what differs is written: the host's first sync would wait for a whole copy."""
         self._await_disk()
-        with (self._room / "saved").open("rb") as saved, self._image.open("r+b") as image:
+        with (self._room / name).open("rb") as saved, self._image.open("r+b") as image:
             for at in {*_pieces(saved.fileno()), *_pieces(image.fileno())}:
                 data = os.pread(saved.fileno(), _PIECE, at)
                 if data != os.pread(image.fileno(), _PIECE, at):

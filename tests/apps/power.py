@@ -19,6 +19,8 @@ def switch(hosts: Mapping[str, DebianHost], switched_off: list[str]) -> Iterator
     class Handler(BaseHTTPRequestHandler):
         def do_PUT(self) -> None:
             _, plug, action = self.path.split("/")
+            if not hosts[plug].board_works:
+                return
             if action == "off" and hosts[plug].powered:
                 switched_off.append(plug)
                 hosts[plug].cut_power()

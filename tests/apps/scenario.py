@@ -16,8 +16,8 @@ from tests.apps.site import Site
 
 WRITES = 10
 """New writes that are awaited before and after each step."""
-TRUE_OF_THE_SITE = {"notify", "power", "fsync"}
-"""Checks of the doctor that may warn: there is no channel, no watchdog, and a shared disk."""
+TRUE_OF_THE_SITE = {"notify", "power", "fsync", "backup"}
+"""Checks of the doctor that may warn: there is no channel, watchdog or backup; disks are shared."""
 _REHEARSED = re.compile("^passed: |cannot be rehearsed: the service starts, but uses nothing", re.M)
 """Some services touch their data only when a client asks."""
 _BUSY = re.compile(r"node/(\S+) is degraded \(\w+, (?:load|pressure-\w+)\)")

@@ -45,8 +45,8 @@ class Site:
 
     def __init__(self, folder: Path, places: list[DebianHost], wheels: Future[None]) -> None:
         self.folder, self.places, self._wheels = folder, places, wheels
-        self.alpha, self.beta, self.witness = places
-        self.hosts = [self.alpha, self.beta]
+        self.alpha, self.beta, self.witness, *more = places
+        self.hosts = [self.alpha, self.beta, *more]
         self.desk = Workstation(folder, self.alpha.namespace)
         """The operator's machine. Its commands reach the hosts' network."""
         self.switched_off: list[str] = []
@@ -122,8 +122,8 @@ def _require_programs() -> None:
 
 
 @contextlib.contextmanager
-def opened(folder: Path) -> Iterator[Site]:
-    """The three places run, with nothing installed. The calling thread is in their network.
+def opened(folder: Path, *more_hosts: str) -> Iterator[Site]:
+    """The places run, with nothing installed. The calling thread is in their network.
 
     An exception that leaves the block gets the site's logs as a note.
     """
@@ -135,7 +135,9 @@ def opened(folder: Path) -> Iterator[Site]:
             stack.callback(signal.signal, signal.SIGTERM, before)
         builder = stack.enter_context(ThreadPoolExecutor())
         wheels = builder.submit(software.wheels, folder / "wheels")
-        places = stack.enter_context(machines(folder, "alpha", "beta", "witness", kind=DebianHost))
+        places = stack.enter_context(
+            machines(folder, "alpha", "beta", "witness", *more_hosts, kind=DebianHost)
+        )
         for one in places:
             stack.callback(one.discard)
         stack.enter_context(lab.inside(places[0].namespace))

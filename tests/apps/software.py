@@ -122,3 +122,10 @@ def _run(*argv: str | Path) -> None:
             argv, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=1200
         )
     assert done.returncode == 0, f"{argv}\n{done.stdout}{done.stderr}"
+
+
+def deb(folder: Path) -> Path:
+    """The package for Debian 12, built from this checkout."""
+    argv = [sys.executable, "packaging/builder.py", "--out", folder, "deb12"]
+    subprocess.run(argv, cwd=ROOT, check=True, timeout=1200)
+    return next(folder.glob("*.deb"))

@@ -251,6 +251,29 @@ def test_after_a_power_cut_in_a_switch_nothing_starts_until_the_operator_has_cho
     site.holdfast("stop till")
 
 
+def test_a_guest_is_rescued_and_its_cluster_rebuilt(site):
+    alpha, beta = site.hosts
+    alpha.run(f"qemu-img create -q {IMAGES}/crm.raw 8M")
+    live_guest.define(
+        alpha, FILE_DISK.format(format="raw", path=f"{IMAGES}/crm.raw", target="vda"), "crm", 2
+    )
+    alpha.run("virsh start crm")
+    with Observer(site, 2) as seen:
+        seen.writes("alpha")
+        alpha.run("holdfast protect crm --move-data --yes")
+        site.on_each(lambda one: one.run("sync --file-system /"), site.places)
+        site.witness.cut_power()
+        alpha.cut_power()
+        beta.run("holdfast rescue crm --yes")
+        seen.writes("beta")
+        site.on_each(lambda one: one.boot(), [alpha, site.witness])
+        site.holdfast("rebuild --from beta --yes")
+        site.until("it has booted again", lambda: len(seen.boots) == 3)
+        seen.writes("beta")
+    for one in site.desk.status()["groups"]:
+        site.holdfast(f"stop {one['group']}")
+
+
 def test_a_uefi_variable_and_the_tpm_follow_after_a_power_cut(site):
     alpha, beta = site.hosts
     name, value = "Mark\0".encode("utf-16-le"), b"only this guest has it"

@@ -1,8 +1,6 @@
 """The deb on booted hosts: the first installation, and the upgrades of Holdfast and of Debian."""
 
 import shutil
-import subprocess
-import sys
 
 import pytest
 
@@ -11,7 +9,7 @@ from tests.apps.applications.postgresql import PostgreSQL
 from tests.apps.results import Result
 from tests.apps.scenario import Scenario
 from tests.apps.site import OWN_VALUES, opened
-from tests.support.documents import DOCS, ROOT, blocks
+from tests.support.documents import DOCS, blocks
 from tests.year import builds
 
 pytestmark = [
@@ -28,10 +26,7 @@ SERVICES = "systemctl show --property InvocationID 'holdfast*' 'postgresql@15-ma
 
 @pytest.fixture(scope="module")
 def deb(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("deb")
-    argv = [sys.executable, "packaging/builder.py", "--out", folder, "deb12"]
-    subprocess.run(argv, cwd=ROOT, check=True, timeout=1200)
-    return next(folder.glob("*.deb"))
+    return software.deb(tmp_path_factory.mktemp("deb"))
 
 
 def seat_operator(site, deb):

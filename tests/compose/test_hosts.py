@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.apps.manual import command
 from tests.support.compose_site import PLACES, ComposeSite, compose_site, derived
 from tests.support.containers import ROOT
 from tests.support.lab import inside
@@ -203,3 +204,36 @@ def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: P
         desk.run("holdfast volume repair orders --from beta --wait")
         desk.run("holdfast volume verify orders --wait")
         desk.status()
+
+
+def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Path) -> None:
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        alpha, beta, witness = site.machines.values()
+        deploy_example(site, image)
+        client, values = Client(site.lab.observer, PASSWORD), {"10.0.0.": "10.77.0."}
+
+        def restart(machine: Machine, *, blank: bool = False) -> None:
+            machine.kill()
+            machine.start()
+            machine.shell(site.desk.sshd)
+            if blank:
+                machine.shell(
+                    "docker rm --force $(docker ps -aq); docker volume rm $(docker volume ls -q)\n"
+                    "find /etc/holdfast /var/lib/holdfast-volumes -mindepth 1 -delete"
+                )
+
+        witness.kill()
+        alpha.kill()
+        site.desk.run(command("containers.md", "ssh root@10.0.0.2 holdfast rescue", values))
+        until(lambda: client.ask("insert into t values (2)") == "", site.logs)
+        restart(beta)
+        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+
+        restart(alpha, blank=True)
+        restart(witness, blank=True)
+        site.desk.run(command("containers.md", "holdfast rebuild") + " --yes")
+        assert client.ask("insert into t values (3)") == ""
+        restart(beta, blank=True)
+        site.desk.run(command("containers.md", "holdfast replace") + " --yes")
+        site.desk.run("holdfast switchover shop --to beta")
+        until(lambda: client.ask("select count(*) from t") == "3", site.logs)

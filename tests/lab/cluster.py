@@ -28,9 +28,11 @@ HOST = ("bus", "failover_decider", "storage_replication", "recovery", "monitor")
 READY_WITHIN = 240.0
 ASK_AGAIN = 0.5
 END_WITHIN = 15.0
-_START = """
+_PLACE = """
 export HOLDFAST_CONFIG={folder}/cluster.toml HOLDFAST_PLACE={place} HOLDFAST_STATE={kept}/state
 export HOLDFAST_SECRETS={folder}/secrets/{place} PATH={bin}:$PATH
+"""
+_START = """
 mkdir -p {kept}/state {kept}/log
 for each in {services}; do
     case $each in
@@ -67,14 +69,23 @@ class Cluster:
                 ("python", "-m", "holdfast.failover_decider"),
             ):
                 ending.enter_context(made._service(argv))
+            made.lose_witness = ending.close
             made.start(*hosts)
             yield made
 
     def start(self, *hosts: Machine) -> None:
         """Every service of these, which have booted."""
         for one in hosts:
-            given = {"folder": self._folder, "place": one.name, "kept": KEPT, "bin": BIN}
-            one.run(_START.format(**given, services=" ".join(HOST)))
+            self._on(one, _START)
+
+    def holdfast_on(self, host: Machine, arguments: str) -> str:
+        """`holdfast ...` as root there, without the operator's key."""
+        return self._on(host, f"holdfast {arguments} || ! tail -n 30 {KEPT}/log/[rs]*")
+
+    def _on(self, host: Machine, script: str) -> str:
+        given = {"folder": self._folder, "place": host.name, "kept": KEPT, "bin": BIN}
+        script = (_PLACE + script).format(**given, services=" ".join(HOST))
+        return host.run(script, within=READY_WITHIN)
 
     def holdfast(self, arguments: str, *, within: float = 60.0) -> tuple[int, str]:
         """`holdfast ...` as an operator: exit code, and what it said."""

@@ -70,7 +70,7 @@ class Decider:
         if in_sync and (hurried or lost == set(record.in_sync)):
             return in_sync[0], False
         following = [m for m in ready if m.name in record.following]
-        if following and hurried:
+        if following and hurried and not world.distant:
             return following[0], True
         return None
 
@@ -106,6 +106,7 @@ class Decider:
             at=AT,
         )
         new, kept_from = done.record, done.kept_from
+        new = transitions.without_distant(new, world.distant_from(machine.name), AT)
         if record.epoch in world.undone:
             # The record goes on saying so until it is done: only this member is left in it.
             world.undone.discard(record.epoch)

@@ -165,8 +165,14 @@ def _add(world: "World", leader: Primary, machine: Machine, other: Machine) -> N
 
     def add() -> None:
         with contextlib.suppress(ChangeRefused, OSError):
+            distant = other.name in world.distant_from(machine.name)
             add_member(
-                leader, world.settings, other.name, asynchronous=world.asynchronous, done=mapped
+                leader,
+                world.settings,
+                other.name,
+                asynchronous=world.asynchronous or distant,
+                distant=distant,
+                done=mapped,
             )
 
     machine.guard(add)

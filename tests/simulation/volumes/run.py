@@ -44,7 +44,7 @@ def run(seed: int) -> Result:
         machine.data.evicts = True
     violation = ""
     try:
-        if seed % REPAIRS == REPAIRS - 1 and not world.asynchronous:
+        if seed % REPAIRS == REPAIRS - 1 and not (world.asynchronous or world.distant):
             repairs.play(world, Random(f"{seed} repairs"))
         else:
             _play(world, seed)
@@ -54,7 +54,7 @@ def run(seed: int) -> Result:
 
 
 def _play(world: World, seed: int) -> None:
-    migrations = seed % ARRIVALS in (3, 5, 11, 13) and not world.asynchronous
+    migrations = seed % ARRIVALS in (3, 5, 11, 13) and not (world.asynchronous or world.distant)
     # Some are spared, so that a guest lives to see its copy leave the set and return.
     if seed % FREEZES == FREEZES - 2:
         world.client.busy = False  # so that no extent is active on the others

@@ -98,6 +98,8 @@ class Service:
                 self.record = transitions.promote(
                     record, machine.name, record.epoch, set(), "", asynchronous=asynchronous
                 ).record
+                distant = self.world.distant_from(machine.name)
+                self.record = transitions.without_distant(self.record, distant, "")
             then()
 
         machine.later(self._ready[machine.name] - loop.now, write)
@@ -118,7 +120,7 @@ class Service:
             loop.at(self._ready[machine.name] - loop.now, write)
 
     def _set(self, name: str, epoch: int, member: str, counts: bool) -> bool:
-        asynchronous = self.world.asynchronous
+        asynchronous = self.world.asynchronous or member in self.world.distant_from(name)
         try:
             if counts:
                 self.record = transitions.take_in(

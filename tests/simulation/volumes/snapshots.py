@@ -63,7 +63,7 @@ def remember(world: World) -> None:
 def plan(world: World, random: Random, trouble: float) -> None:
     """In some synchronous worlds one copy goes back, while another is in sync."""
     remember(world)
-    if world.asynchronous or random.random() < 0.5:
+    if world.asynchronous or world.distant or random.random() < 0.5:
         return
     machine, whole = world.machines[random.choice(sorted(world.machines))], random.random() < 0.5
 

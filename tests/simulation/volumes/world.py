@@ -23,6 +23,9 @@ RENEW = 0.25
 SIZE = 128 << 10
 
 
+DISTANT_SEEDS = range(1_000_000, 2_000_000)
+
+
 class World:
     """`asynchronous`: of members the record says `following` instead of in sync."""
 
@@ -31,6 +34,10 @@ class World:
         random = Random(f"{seed} world")
         names = ["a", "b", "c"][: random.choice((2, 2, 3))]
         self.asynchronous = random.random() < 0.25
+        self.distant = ""
+        """The member at another site, if there is one."""
+        if seed in DISTANT_SEEDS:
+            names, self.asynchronous, self.distant = ["a", "b", "c"], False, "c"
         self.settings = Settings(
             member_timeout=0.6,
             ping_interval=0.2,
@@ -148,6 +155,9 @@ class World:
         else:
             machine.follow()
 
+    def distant_from(self, name: str) -> list[str]:
+        return [one for one in self.machines if one != name and self.distant in (one, name)]
+
     def promote(self, machine: Machine, kept_from: int = 0) -> None:
         """Give it the role that the record says it has; `kept_from` as whoever wrote it knows."""
         record, disk = self.service.record, machine.disk
@@ -168,10 +178,11 @@ class World:
         others = {
             name: Other(
                 record.counts(name),
-                self.asynchronous,
+                self.asynchronous or name in self.distant_from(machine.name),
                 name in record.before,
                 one.generation,
                 self.differs,
+                name in self.distant_from(machine.name),
             )
             for name, one in record.members.items()
             if name != machine.name

@@ -195,7 +195,7 @@ def change_policy(site: Site, app: str) -> None:
 
 
 @step(
-    5,
+    4,
     lambda model: each(app=[one for one in model.apps if one in model.running]),
     lambda model, app: _changed(model, app, edition=3 - model.apps[app].edition),
 )

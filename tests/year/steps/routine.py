@@ -37,7 +37,7 @@ def stop(site: Site, group: str) -> None:
 
 
 @step(
-    6,
+    5,
     lambda model: each(group=sorted(model.stopped)),
     lambda model, group: replace(model, stopped=model.stopped - {group}),
 )

@@ -1,0 +1,1 @@
+"""What a distant copy costs the main site."""
