@@ -81,6 +81,8 @@ nav:
       - docs/snapshots.md
       - Nightly backup: docs/backup.md
       - docs/restore.md
+      - Lost hosts and sites: docs/disaster.md
+      - A second site: docs/second-site.md
       - docs/upgrading.md
       - docs/distribution-upgrade.md
       - docs/notifications.md
@@ -117,6 +119,7 @@ nav:
       - Contracts: docs/design/contracts.md
       - docs/design/signed-requests.md
       - docs/design/volumes.md
+      - docs/design/disaster.md
       - Services:
           - console: services/holdfast/console/DESIGN.md
           - failover_decider: services/holdfast/failover_decider/DESIGN.md
@@ -143,6 +146,7 @@ nav:
           - Failover: docs/benchmarks/failover.md
           - docs/benchmarks/examples.md
           - Cost of a volume: docs/benchmarks/cost.md
+          - A distant copy: docs/benchmarks/distant.md
           - Storage drivers: docs/benchmarks/drivers.md
           - Volumes: docs/benchmarks/volumes.md
           - docs/benchmarks/data-path.md
