@@ -4,6 +4,7 @@ import itertools
 import re
 import shutil
 import time
+from contextlib import closing
 from datetime import datetime
 
 import pytest
@@ -13,6 +14,8 @@ from tests.apps.disasters import ADDRESS, DISTANT_ADDRESS, GROUP, UNIT, Disaster
 from tests.apps.distant_link import behind_link
 from tests.apps.host import DebianHost
 from tests.apps.site import opened
+from tests.lab.machines import OBSERVER
+from tests.support.collector import Collector
 
 pytestmark = [
     pytest.mark.apps,
@@ -22,6 +25,9 @@ pytestmark = [
 
 COPY = f"/var/lib/holdfast-volumes/{GROUP}.raw"
 REPLACE = "holdfast replace {} --state /root/shop --yes"
+LOSS = "holdfast.volume.rescue.loss"
+PAGE = """python3 -c 'from urllib.request import urlopen
+print(next(line for line in urlopen("http://127.0.0.1:8470/api/view") if b"gamma" in line))'"""
 LOSE_STORE = (
     "systemctl stop holdfast-bus; rm -r /var/lib/holdfast-bus/*; systemctl start holdfast-bus"
 )
@@ -57,7 +63,7 @@ def recorded(place):
 
 def interrupted(place, line):
     """Kill the command later and later, with its ssh, until it gets through."""
-    for seconds in itertools.count(3, 4):
+    for seconds in itertools.count(3, 6):
         code, said = place.does(f"timeout -s KILL {seconds} {line}; true")
         if code == 0:
             return
@@ -191,6 +197,15 @@ def test_a_disk_a_store_and_the_witness_are_lost_in_turn(shop):
     shop.redundant(alpha, beta)
 
 
+def test_a_restart_that_grows_nothing_is_no_success(shop):
+    shop.alpha.run("""mv /usr/sbin/resize2fs /root
+        holdfast config show | sed s/3GiB/4GiB/ >new.toml""")
+    apply = f"holdfast config apply new.toml --yes --restart {GROUP} --timeout 20"
+    code, said = shop.alpha.does(apply)
+    assert (code, "not done after 20 s: growing the file system" in said) == (1, True), said
+    shop.serves()
+
+
 def test_the_commands_are_interrupted(shop):
     alpha, beta, witness = shop.cluster
     shop.destroy(alpha, witness)
@@ -207,7 +222,8 @@ def test_the_commands_are_interrupted(shop):
 def test_the_main_site_is_lost(shop):
     alpha, beta, gamma, client = shop.alpha, shop.beta, shop.gamma, shop.client
     shop.boot("blank", gamma)
-    with behind_link(gamma, shop.site.folder) as link:
+    with behind_link(gamma, shop.site.folder) as link, closing(Collector(OBSERVER)) as collector:
+        beta.run(f"systemctl set-environment OTEL_EXPORTER_OTLP_ENDPOINT={collector.url}")
         shop.add_second_site()
         assert re.search(r"would lose the last [1-3] s", alpha.run("holdfast status"))
         assert "passed" in shop.type(alpha, "holdfast rehearse", "", "second-site.md")
@@ -224,6 +240,11 @@ def test_the_main_site_is_lost(shop):
         shop.site.until("the limit", lambda: "distant-lag-gamma" in str(shop.status(beta)["wrong"]))
         shown = int(re.search(r"would lose the last (\d+) s", beta.does("holdfast status")[1])[1])
         assert abs(time.time() - shown - cut_at) < 5
+        assert "a rescue there would lose the last" in beta.run(PAGE)
+        collector.metrics.clear()
+        collector.wait_for_metrics(LOSS, 1, within=30)
+        [point] = next(one for one in collector.metrics if one.name == LOSS).gauge.data_points
+        assert abs(time.time() - point.as_double - cut_at) < 5
         shop.destroy(*shop.cluster)
         said = shop.type(gamma, "holdfast rescue")
         until = datetime.fromisoformat(re.search("every write up to (.+?),", said)[1]).timestamp()

@@ -67,7 +67,7 @@ class Monitor:
         self._unspooled: deque[Draft] = deque()
         peers = [node for node in rt.cluster.nodes if node != rt.place]
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
-        self._started = StartedSections(rt.state, rt.boot)
+        self._started = StartedSections(rt.state, rt.boot, rt.place)
         self._strains = Strains(rt.place)
         self._guests = Guests()
         self._migrations = Migrations()

@@ -12,6 +12,7 @@ from holdfast.config.volume_check import address_of
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.local.facts import Endpoint, Plan
 
+RESCUE_PORT = 8476
 MOST_ENDPOINTS = 200
 """So that the facts fit into one message."""
 
@@ -23,6 +24,8 @@ def plan(cluster: ClusterFile, place: str, state: str = "", blank: Collection[st
     devices = [device for one in cluster.nodes.values() for device in one.fence] if votes else []
     connect = [one for other in others for one in _bus_ports(cluster, other)]
     connect += [one for one in _volume_ports(cluster, place, blank) if one.place != place]
+    for other in others if votes else ():
+        connect.append(Endpoint(other, cluster.places()[other].address, RESCUE_PORT, "rescue"))
     own = [one for one in _volume_ports(cluster, place, [place]) if one.place == place]
     return Plan(
         state=state,

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.config.examination import RESCUE_PORT
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
 from holdfast.keys.confirmation import fits, signed_with
 from holdfast.structs import replace
 
-PORT = 8476
 ASK_WITHIN, LISTEN_AGAIN = 2.0, 1.0
 MOST_NOTICES = 64
 SIGNER = "failover_decider"
@@ -73,11 +73,13 @@ async def serve(addresses: list[str], notices: list[Notice]) -> None:
         logged = False
         while True:
             try:
-                async with await asyncio.start_server(tell, address, PORT) as server:
+                async with await asyncio.start_server(tell, address, RESCUE_PORT) as server:
                     await server.serve_forever()
             except OSError as error:  # at a boot the address may come later
                 if not logged:
-                    _log.error("old machines cannot ask at %s port %d: %s", address, PORT, error)
+                    _log.error(
+                        "old machines cannot ask at %s port %d: %s", address, RESCUE_PORT, error
+                    )
                 logged = True
             await asyncio.sleep(LISTEN_AGAIN)
 
@@ -99,7 +101,7 @@ async def ask(cluster: ClusterFile, places: Iterable[str], secrets: Path) -> lis
 async def _fetch(address: str) -> list[Notice]:
     try:
         async with asyncio.timeout(ASK_WITHIN):
-            reader, writer = await asyncio.open_connection(address, PORT, limit=1 << 19)
+            reader, writer = await asyncio.open_connection(address, RESCUE_PORT, limit=1 << 19)
             with contextlib.closing(writer):
                 line = await reader.readline()
         return msgspec.json.decode(line, type=list[Notice])[:MOST_NOTICES]

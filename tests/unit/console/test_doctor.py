@@ -1,6 +1,7 @@
 """The doctor's checks. Facts about a machine are gathered from files in their real formats."""
 
 import ast
+import dataclasses
 import os
 import shutil
 import subprocess
@@ -92,6 +93,19 @@ def write(root: Path, files: dict[str, str]) -> None:
     for name, text in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "said"),
+    [("ECONNREFUSED", "pass alpha"), ("ETIMEDOUT", "warn alpha: would not learn of a rescue")],
+)
+def test_a_firewall_that_would_hide_a_rescue_is_found(outcome, said):
+    reached = [
+        dataclasses.replace(one, outcome=outcome if one.port == 8476 else "open")
+        for one in examination.plan(cluster(), "alpha").connect
+        if one.place == "beta"
+    ]
+    has(lines("ports", examined={"alpha": place(reached=reached)}), said)
 
 
 def test_the_way_of_each_mounted_volume_is_named():

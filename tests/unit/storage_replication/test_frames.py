@@ -1,5 +1,6 @@
 """The parser of replication frames: strict, bounded, and indifferent to how bytes arrive."""
 
+import zlib
 from contextlib import suppress
 
 import pytest
@@ -14,7 +15,9 @@ from holdfast.storage_replication.engine.frames import (
     FrameError,
     Kind,
     encode,
+    pack,
     parse,
+    unpack,
 )
 from holdfast.storage_replication.sockets import ReceiveBuffer
 
@@ -96,3 +99,31 @@ def test_a_frame_that_is_too_large_is_refused_before_it_is_collected() -> None:
     header[36:40] = (MAX_PAYLOAD + 1).to_bytes(4, "big")
     with pytest.raises(FrameError, match="too many"):
         Stream().feed(header)
+
+
+@given(
+    st.lists(frames().filter(lambda one: one[1].kind is not Kind.PACKED), min_size=1, max_size=5)
+)
+def test_packed_frames_come_out_as_they_went_in(sent):
+    plain = b"".join(data for data, _, _ in sent) * 20
+    packed = pack(plain)
+    assert len(packed) < len(plain)
+    found = [(frame, bytes(data)) for frame, data in unpack(*parse(memoryview(packed)))]
+    assert found == [(frame, payload) for _, frame, payload in sent] * 20
+
+
+@given(st.binary(min_size=1), st.booleans())
+def test_a_packed_frame_holds_only_frames(data, deflated):
+    payload = zlib.compress(data) if deflated else data
+    packed = encode(Kind.PACKED, 0, length=len(data), payload=payload) + payload
+    with pytest.raises(FrameError):
+        list(unpack(*parse(memoryview(packed))))
+
+
+def test_a_packed_frame_is_not_inflated_beyond_the_limit():
+    plain = encode(Kind.FLUSH, 1) * (4 * MAX_PAYLOAD // SIZE)
+    assert pack(plain) == plain
+    payload = zlib.compress(plain)
+    packed = encode(Kind.PACKED, 0, length=len(plain), payload=payload) + payload
+    with pytest.raises(FrameError):
+        list(unpack(*parse(memoryview(packed))))

@@ -318,3 +318,15 @@ def test_how_long_ago_it_had_everything_is_known_of_whoever_counts_no_more() -> 
     moved = transitions.promote(record, "beta", 2, set(), "4MiB and 5 s", at=later).record
     assert moved.members["alpha"].in_step == later
     assert moved.members["beta"].in_step == ""
+
+
+def test_a_renewed_copy_counts_no_more_and_the_last_one_is_not_renewed():
+    record = _both()
+    *others, last = record.in_sync
+    for name in others:
+        record = membership.renew_member(record, name)
+        assert not record.counts(name)
+        assert record.primary != name
+    assert others
+    with pytest.raises(ChangeRefused, match="its only copy with all writes"):
+        membership.renew_member(record, last)

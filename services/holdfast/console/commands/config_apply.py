@@ -20,6 +20,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console, confirmed
 from holdfast.config import ClusterFile
+from holdfast.config.volume_check import replicated
 from holdfast.console.commands.config_history import fetch_revision
 from holdfast.console.commands.config_plan import Prepared, prepare, show
 from holdfast.console.commands.group import start, stop
@@ -191,14 +192,26 @@ async def apply_new(which: Which, new: New, asked: Asked) -> int:
             return 1
         if not await _carry_out(bus, where, prepared, asked, console):
             return 1
+        return (
+            await _restart_groups(bus, which, new.cluster, asked, console) if asked.restart else 0
+        )
     finally:
         await bus.close()
-    groups, timeout = new.cluster.groups, asked.timeout
+
+
+async def _restart_groups(
+    bus: Bus, which: Which, new: ClusterFile, asked: Asked, console: Console
+) -> int:
+    """And see that the file systems have grown that waited for it. Returns the exit code."""
+    status = await status_where(bus, lambda _: True, asked.timeout)
+    waiting = [n for n in replicated(new) if status and volumes.left(new, n, status, begun=False)]
     codes = [
-        await _restart_group(name, groups[name].nodes, timeout=timeout, which=which)
+        await _restart_group(name, new.groups[name].nodes, timeout=asked.timeout, which=which)
         for name in asked.restart
     ]
-    return max(codes, default=0)
+    if any(codes) or not waiting:
+        return max(codes)
+    return 0 if await volumes.finish(bus, new, asked.timeout, console, begun=waiting) else 1
 
 
 def _permitted(prepared: Prepared, asked: Asked, where: Target, console: Console) -> bool:

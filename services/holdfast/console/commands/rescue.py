@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from holdfast import clock
 from holdfast.client.arguments import Timeout
+from holdfast.config.examination import RESCUE_PORT
 from holdfast.config.model import HttpCheck
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.console.deploy import disaster_steps, machine
@@ -161,7 +162,7 @@ def _plan(here: Here, group: str) -> list[str]:
         lines.append(f"  {notice.sentence()}: what was written there is not in this copy")
     return [
         *lines,
-        f"Old machines that reach this host at TCP port {notices.PORT} start and fence nothing.",
+        f"Old machines that reach this host at TCP port {RESCUE_PORT} start and fence nothing.",
         f"If they do not reach it, they can run {group} a second time, and switch this host off.",
         f"Nothing is fenced now: only your word says that {others} will not run it.",
         "Cut their power, and change the password of this host's fence device.",

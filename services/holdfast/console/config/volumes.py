@@ -251,11 +251,17 @@ def left(
 
 
 async def finish(
-    bus: Bus, new: ClusterFile, timeout: float, console: Console, restarting: Collection[str] = ()
+    bus: Bus,
+    new: ClusterFile,
+    timeout: float,
+    console: Console,
+    restarting: Collection[str] = (),
+    begun: Collection[str] = (),
 ) -> bool:
     """Add new members, and wait until every volume and file system has its size.
 
     `restarting`: groups that are restarted next, which grows their file systems.
+    `begun`: volumes that are known to have been growing.
     False: not within `timeout` seconds; the reason and the cure are printed.
     """
     deadline = monotonic() + timeout
@@ -267,7 +273,7 @@ async def finish(
             console.print(Text("the volumes are not checked: no decider answers", "bold red"))
             return False
         for name in list(names):
-            now = left(new, name, status, begun=name in reported, restarting=restarting)
+            now = left(new, name, status, begun=name in (*reported, *begun), restarting=restarting)
             if now is not None and now != reported.get(name):
                 console.print(Text(f"volume {name}: {now.what}"))
             if now is None and name in reported:

@@ -40,12 +40,21 @@ def ports(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
     for one in found.facts.reached:
         # A copy that does not run has no listener; the check `health` says whether it should.
         idle = one.purpose == "volume" and one.outcome == "ECONNREFUSED" and not found.blank
-        if one.outcome != "open" and not idle:
+        if one.outcome != "open" and not idle and one.purpose != "rescue":
             why, cure = _NOT_REACHED.get(one.outcome, _NO_ROUTE)
             text = f"does not reach {one.place} at {_at(one)}: {why}"
             problems.append(Verdict("fail", text, cure.format(place=one.place)))
+    problems = problems or list(_rescue_ports(found.facts.reached))
     well = Verdict("pass", "the ports of the other places are reached")
     yield from problems or [well if found.facts.reached else _ALONE]
+
+
+def _rescue_ports(reached: list[Endpoint]) -> Iterator[Verdict]:
+    """Nothing listens there before a rescue, so a refusal shows that the way is free."""
+    for one in reached:
+        if one.purpose == "rescue" and one.outcome not in ("open", "ECONNREFUSED"):
+            text = f"would not learn of a rescue on {one.place}: it does not reach {_at(one)}"
+            yield Verdict("warn", text, _OPEN.format(place=one.place))
 
 
 def _at(port: Endpoint) -> str:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.config.addressing import resources_on
 from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
@@ -39,8 +40,8 @@ class StartedFile(msgspec.Struct, frozen=True, kw_only=True):
 class StartedSections:
     """Of everything that runs on this node."""
 
-    def __init__(self, folder: Path, boot: str) -> None:
-        self._path, self._boot = folder / FILE, boot
+    def __init__(self, folder: Path, boot: str, node: str = "") -> None:
+        self._path, self._boot, self._node = folder / FILE, boot, node
         self._known: dict[WatchedResource, Resource] = {}
         try:
             kept = msgspec.json.decode(self._path.read_bytes(), type=StartedFile)
@@ -56,7 +57,7 @@ class StartedSections:
 
     def section(self, cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
         """By which a running resource is looked at; None: nobody ever said how."""
-        filed, started = _filed(cluster, watched), self._known.get(_start(watched))
+        filed, started = _filed(cluster, watched, self._node), self._known.get(_start(watched))
         if started is None:
             self.note(cluster, [watched])
             return filed
@@ -69,7 +70,7 @@ class StartedSections:
     def note(self, cluster: ClusterFile, running: Collection[WatchedResource]) -> None:
         """Remember the sections of those that are new, with one write for all."""
         new = (one for one in map(_start, running) if one not in self._known)
-        if found := {one: filed for one in new if (filed := _filed(cluster, one)) is not None}:
+        if found := {one: filed for one in new if (filed := _filed(cluster, one, self._node))}:
             self._known |= found
             self._store()
 
@@ -91,9 +92,9 @@ class StartedSections:
             _log.error("%s cannot be written: %s", self._path, error.strerror)
 
 
-def _filed(cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
+def _filed(cluster: ClusterFile, watched: WatchedResource, node: str) -> Resource | None:
     group = cluster.groups.get(watched.group)
-    return group.resources.get(watched.resource) if group else None
+    return resources_on(group, node).get(watched.resource) if group else None
 
 
 def _start(watched: WatchedResource) -> WatchedResource:

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from holdfast.config import moving, ordering
+from holdfast.config.addressing import resources_on
 from holdfast.config.model import ClusterFile, ProcessCheck, Resource, Thresholds, VolumeResource
 from holdfast.config.volume_check import devices
 from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
-from holdfast.kinds.address.section import AddressResource
 from holdfast.structs import replace
 
 OVERTIME = 6.0
@@ -116,12 +116,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             node=node,
             boot=boot,
             resources=_ordered(
-                {
-                    key: one.on_node(node)
-                    if isinstance(one, AddressResource)
-                    else _timed(cluster, one)
-                    for key, one in group.resources.items()
-                }
+                {key: _timed(cluster, one) for key, one in resources_on(group, node).items()}
             ),
             disks=disks,
             shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from holdfast import checks
+from holdfast.config.addressing import resources_on
 from holdfast.config.model import ClusterFile, Resource, VolumeResource
 from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import ReplicatedVolume
@@ -34,7 +35,7 @@ _OF_THE_KERNEL = (
 
 def resources(cluster: ClusterFile, group: str, node: str) -> dict[str, Resource]:
     """As they are on the node, in starting order."""
-    found = cluster.groups[group].resources
+    found = resources_on(cluster.groups[group], node)
     return {name: found[name].on_node(node) for name in starting_order(found)}
 
 

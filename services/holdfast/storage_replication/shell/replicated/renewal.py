@@ -16,6 +16,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.disk import backing, superblock
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.supervisor import kill
 from holdfast.storage_replication.shell.reports import Cause
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
@@ -35,6 +36,8 @@ async def renew(agent: Agent, cause: Cause) -> str:
             raise ChangeRefused(problem, place=place, cure="move or stop its group first")
         membership.renew_member(record, copy.node)  # refuses before anything is touched
         copy.forget()  # from here on no data path is started
+        if client := agent.supervisor.client:  # its socket may be lost with the other files
+            await kill(client.pid)
         await agent.supervisor.end_unheard()
         aside = await asyncio.to_thread(_make_room, copy)
     except OSError as error:

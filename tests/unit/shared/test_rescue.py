@@ -1,0 +1,85 @@
+"""Which notice of a rescue counts, and what the files beside a copy say."""
+
+import asyncio
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from holdfast.console.provision.operators import new_seed
+from holdfast.keys import operators
+from holdfast.rescue import copies, notices
+from holdfast.rescue.mark import epoch_above
+from holdfast.structs import replace
+from tests.support.decider_world import cluster
+
+NOTICE = notices.Notice(cluster="w", node="beta", groups=["g0"], at="2026-01-01T00:00:00Z")
+SUPERBLOCK = 'checksum\n{"uuid": "u", "member": "beta", "size": 4096, "epoch": 7}'
+LONG = pytest.param(b"[" * 600_000, id="long")
+
+
+@pytest.fixture
+def signed(tmp_path):
+    (tmp_path / "failover_decider.nk").write_bytes(new_seed())
+    return notices.sign(NOTICE, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("listed_as", "counts"),
+    [
+        ("failover_decider@beta", True),
+        ("failover_decider@beta+previous", True),
+        ("failover_decider@alpha", False),
+        ("monitor@beta", False),
+        ("reader", False),
+    ],
+)
+def test_only_the_decider_of_that_place_signs_for_it(signed, listed_as, counts):
+    assert notices.counts(signed, "w", {listed_as: signed.key}) is counts
+
+
+def test_a_key_that_is_no_longer_listed_does_not_count(signed):
+    assert not notices.counts(signed, "w", {"failover_decider@beta": "UNEWKEY"})
+
+
+@pytest.mark.parametrize(
+    "change", [{"groups": []}, {"at": ""}, {"cluster": "x"}, {"signature": ""}, {"signature": "ü"}]
+)
+def test_a_changed_notice_does_not_count(signed, change):
+    changed = replace(signed, **change)
+    assert not notices.counts(changed, changed.cluster, {"failover_decider@beta": signed.key})
+
+
+@pytest.mark.parametrize("reply", [None, b"", b"SSH-2.0\r\n", b"[{}]\n", b"\xff\n", LONG])
+async def test_another_program_on_that_port_is_no_rescue(signed, reply, tmp_path, monkeypatch):
+    register = {"failover_decider@beta": signed.key}
+    (tmp_path / operators.REGISTER).write_bytes(msgspec.json.encode(register))
+
+    def answer(_, writer):
+        writer.write(msgspec.json.encode([NOTICE, signed]) if reply is None else reply)
+        writer.close()
+
+    async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+        monkeypatch.setattr(notices, "RESCUE_PORT", server.sockets[0].getsockname()[1])
+        found = await notices.ask(cluster(), ["beta"], tmp_path)
+    assert found == ([signed] if reply is None else [])
+
+
+@pytest.mark.parametrize(("instance", "in_sync"), [("new", True), ("earlier", False)])
+def test_what_was_known_of_an_earlier_copy_does_not_count(instance, in_sync):
+    known = msgspec.json.encode(copies.LastKnown(instance=instance, in_sync=True)).decode()
+    copy = copies.parse({"superblock": SUPERBLOCK, "instance": "new\n", copies.LAST_KNOWN: known})
+    assert (copy.epoch, copy.known.in_sync) == (7, in_sync)
+
+
+@given(st.integers(0, len(SUPERBLOCK)), st.text())
+def test_damaged_files_promise_nothing(length, known):
+    texts = {"superblock": SUPERBLOCK[:length], "instance": "id", copies.LAST_KNOWN: known}
+    copy = copies.parse(texts)
+    assert copy is None if length < len(SUPERBLOCK) else not copy.known.in_sync
+
+
+@given(st.lists(st.integers(0, 10**9), min_size=1))
+def test_the_epoch_of_a_rescue_is_above_all_known_ones(known):
+    assert epoch_above(known) > max(known)
