@@ -90,7 +90,10 @@ class Decider:
         )
         self._rebuilt = rebuilt(runtime.secrets)
         self._state = replace(
-            self._state, may_lead_until=0.0, rebuilt_at=self._rebuilt.epoch or UNSET
+            self._state,
+            may_lead_until=0.0,
+            rebuilt_at=self._rebuilt.epoch or UNSET,
+            rebuilt_on=self._rebuilt.owners or UNSET,
         )
         self._records: dict[str, RecordSeen] = {}
         """The newest of each group, also of those that the cluster file does not have."""

@@ -63,6 +63,8 @@ class Rebuilt(msgspec.Struct, frozen=True, kw_only=True):
     notices: list[Notice] = []
     volumes: list[VolumeRecord] = []
     """The first records of the replicated volumes."""
+    owners: dict[str, str] = {}
+    """By group, the host that has its data. It starts there, even if that host is distant."""
 
 
 def rebuilt(secrets: Path) -> Rebuilt:

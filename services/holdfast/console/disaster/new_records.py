@@ -52,8 +52,10 @@ async def halt(rollout: Rollout, plan: Plan, machines: Machines) -> Plan:
         raise HoldfastError("have changed since the plan", place="the copies", cure=AGAIN)
     epoch = epoch_above(epoch for one in halted.values() for epoch in one.epochs())
     records = sources.records(cluster, halted, chosen, epoch)
-    files.store(rollout.home.path / REBUILT, Rebuilt(epoch=epoch, notices=told, volumes=records))
-    return replace(plan, copies=chosen)
+    plan = replace(plan, copies=chosen)
+    made = Rebuilt(epoch=epoch, notices=told, volumes=records, owners=_owners(cluster, plan))
+    files.store(rollout.home.path / REBUILT, made)
+    return plan
 
 
 def _notices(cluster: ClusterFile, machines: Machines) -> list[notices.Notice]:
@@ -101,7 +103,7 @@ async def start(rollout: Rollout, plan: Plan) -> None:
 
 
 def _owners(cluster: ClusterFile, plan: Plan) -> dict[str, str]:
-    """By group, the host that has its data. The placement would never choose a distant one."""
+    """By group, the host that has its data."""
     found = {one.group: one.node for one in plan.rescues if one.node not in plan.discard}
     for name in cluster.groups:
         if hosts := [plan.copies[one] for one in volumes_of(cluster, name) if plan.copies.get(one)]:
@@ -110,7 +112,7 @@ def _owners(cluster: ClusterFile, plan: Plan) -> dict[str, str]:
 
 
 async def _start_on(rollout: Rollout, group: str, node: str) -> None:
-    """Until the group is active, there or where the cluster has started it by itself."""
+    """Until the group is active. The cluster starts it by itself, but not after a failure."""
     cluster, why = await rollout.cluster(), ""
     request = GroupRequest(
         action="start", group=group, target=node, operator=login(), reason="rebuild"

@@ -407,6 +407,8 @@ class State(msgspec.Struct, frozen=True):
     """The groups with a distant node that need not wait for it (`placement/sites.py`)."""
     rebuilt_at: int | msgspec.UnsetType = msgspec.UNSET
     """An epoch above all that were used before `holdfast rebuild` made new records."""
+    rebuilt_on: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
+    """By group, the node of its first start after that."""
 
 
 def initial(

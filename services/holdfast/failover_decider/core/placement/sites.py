@@ -1,4 +1,4 @@
-"""What a host at a second site means for the placement. Pure.
+"""What a second site and a rebuild mean for the placement. Pure.
 
 A group gets there only at an operator's request. And a main site that comes back may have been
 replaced by a rescue there, so the group waits until that host is heard.
@@ -17,6 +17,9 @@ _RUNS = ("starting", "active", "recovering")
 def forbid(state: State, group: str, node: str, wanted: str | None) -> str | None:
     """Why the sites keep the group from the node. `wanted`: the target that was asked for."""
     record = state.groups[group].record
+    first = (state.rebuilt_on or {}).get(group)
+    if not (record.epoch or wanted) and first in state.cluster.groups[group].nodes:
+        return None if node == first else f"after the rebuild it starts on {first}"
     if state.cluster.nodes[node].distant and node not in (wanted, record.owner or record.home):
         return DISTANT
     if unheard := awaited(state, group):
