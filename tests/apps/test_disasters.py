@@ -253,7 +253,7 @@ def test_the_main_site_is_lost(shop):
         client.address = DISTANT_ADDRESS
 
         shop.old_machines_do_nothing(*shop.cluster)
-        assert f"holdfast start {GROUP}" in str(shop.status(beta)["critical"])
+        shop.site.until("a cure", lambda: f"holdfast start {GROUP}" in str(shop.status(beta)))
         link.mend()
         shop.serves()
         shop.site.until("they know", lambda: "gamma has rescued" in str(shop.status(beta)["wrong"]))

@@ -2,6 +2,7 @@
 
 import pytest
 
+from holdfast.failover_decider.core.placement.redundancy import homeless
 from holdfast.structs import replace
 from tests.support.decider_world import World, cluster
 
@@ -16,6 +17,7 @@ def test_a_group_starts_where_it_was_rescued_and_is_free_afterwards(survivor):
     world.hosts[survivor].cut_off = False
     world.run(15)
     assert (world.record().owner, world.record().epoch) == (survivor, 100_001)
+    assert not homeless(world.deciders[world.leader()], survivor, world.now)
     world.kill(survivor)
     world.run(15)
     assert world.record().owner == "alpha"

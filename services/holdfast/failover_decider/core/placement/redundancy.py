@@ -56,7 +56,10 @@ def _homeless(state: State, lost: list[str], now: float) -> dict[str, str]:
     for view in theirs:
         groups[view.group] = GroupView(view.group, OwnershipRecord(group=view.group))
     without = replace(
-        state, nodes=state.nodes | {node: NodeView(node) for node in lost}, groups=groups
+        state,
+        nodes=state.nodes | {node: NodeView(node) for node in lost},
+        groups=groups,
+        rebuilt_on={},
     )
     found = {}
     for view in theirs:
