@@ -209,8 +209,8 @@ def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: P
 def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, witness = site.machines.values()
-        deploy_example(site, image)
-        client, values = Client(site.lab.observer, PASSWORD), {"10.0.0.": "10.77.0."}
+        outside = deploy_example(site, image)
+        client, values = Client(beta.namespace, PASSWORD), {"10.0.0.": "10.77.0."}
 
         def restart(machine: Machine, *, blank: bool = False) -> None:
             machine.kill()
@@ -232,8 +232,8 @@ def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Pat
         restart(alpha, blank=True)
         restart(witness, blank=True)
         site.desk.run(command("containers.md", "holdfast rebuild") + " --yes")
-        assert client.ask("insert into t values (3)") == ""
+        assert outside.ask("insert into t values (3)") == ""
         restart(beta, blank=True)
         site.desk.run(command("containers.md", "holdfast replace") + " --yes")
         site.desk.run("holdfast switchover shop --to beta")
-        until(lambda: client.ask("select count(*) from t") == "3", site.logs)
+        until(lambda: outside.ask("select count(*) from t") == "3", site.logs)

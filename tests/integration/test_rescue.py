@@ -8,6 +8,7 @@ import psutil
 import pytest
 
 from holdfast.console.sandbox.demo.processes import run
+from holdfast.healthcheck import is_alive
 from holdfast.rescue.mark import SUPERSEDED
 from tests.integration.test_majority_lost import answers
 from tests.support.cluster import HOSTS, SETTLE, RunningCluster, eventually
@@ -39,4 +40,5 @@ async def test_the_standby_rescues_the_group(tmp_path):
             await until((place.state / SUPERSEDED).exists, within=SETTLE, what="it has learnt")
         await eventually(lambda: asyncio.to_thread(answers, cluster.url), "the ledger answers")
         assert await cluster.status() is None
+        assert is_alive(cluster.local.place(standby).state, "recovery")
         assert await cluster.local.place(standby).is_on()

@@ -18,7 +18,8 @@ from holdfast.local import ticks
 from holdfast.local.arguments import Settings
 from holdfast.local.boot import boot_id
 from holdfast.local.heartbeat import Heartbeat
-from holdfast.local.stopping import unless_stopping
+from holdfast.local.state_folder import ALIVE
+from holdfast.local.stopping import end, unless_stopping
 from holdfast.rescue import files
 from holdfast.rescue.mark import MARK, SUPERSEDED, Mark
 from holdfast.rescue.notices import SIGNER, Notice
@@ -78,6 +79,14 @@ def log_event(draft: Draft) -> None:
     _log.info("%s: %r", draft.entity, draft.data)
 
 
+async def _keep_alive_file(rt: Standalone) -> None:
+    """The monitor and Compose go by it. A place that runs nothing any more is not healthy."""
+    while rt.mark.running():
+        with contextlib.suppress(OSError):
+            (rt.state / ALIVE).touch()
+        await asyncio.sleep(ticks.until(POLL))
+
+
 async def serve(settings: Settings, mark: Mark, main: Main) -> int:
     """Until `main` returns or the mark changes. Raises HoldfastError."""
     rt = Standalone(
@@ -94,5 +103,7 @@ async def serve(settings: Settings, mark: Mark, main: Main) -> int:
     _log.warning("this place has left its cluster for a rescue: see `holdfast status` here")
     changed, watch = asyncio.Event(), asyncio.create_task(until_changed(settings, mark))
     watch.add_done_callback(lambda _: changed.set())
+    alive = asyncio.create_task(_keep_alive_file(rt))
     await unless_stopping(changed, main(rt), "main")
+    await end(alive, watch)
     return 0
