@@ -253,7 +253,9 @@ def test_the_main_site_is_lost(shop):
         client.address = DISTANT_ADDRESS
 
         shop.old_machines_do_nothing(*shop.cluster)
-        shop.site.until("a cure", lambda: f"holdfast start {GROUP}" in str(shop.status(beta)))
+        shop.site.until(
+            "a cure", lambda: f"holdfast start {GROUP}" in str(shop.status(beta)), within=40
+        )
         link.mend()
         shop.serves()
         shop.site.until("they know", lambda: "gamma has rescued" in str(shop.status(beta)["wrong"]))

@@ -46,6 +46,8 @@ def may_be_booting(state: State, view: NodeView, now: float) -> bool:
 
     One power failure may then have hit them all, and this node may only be slower to boot.
     """
+    if view.node in state.cluster.distant():
+        return False
     others = [
         other.booted
         for other in state.nodes.values()
