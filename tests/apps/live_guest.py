@@ -151,7 +151,7 @@ class Observer:
             return self.wrong or (there and self.acknowledged > before + 3)
 
         self._site.until(f"the guest writes on {on or 'a host'}", done)
-        assert not self.wrong
+        assert not self.wrong, self.wrong
 
     def hosts(self, since=0):
         """Where the processor ran from that sign on. Two running guests would alternate."""

@@ -255,10 +255,10 @@ def test_a_guest_is_rescued_and_its_cluster_rebuilt(site):
     alpha, beta = site.hosts
     alpha.run(f"qemu-img create -q {IMAGES}/crm.raw 8M")
     live_guest.define(
-        alpha, FILE_DISK.format(format="raw", path=f"{IMAGES}/crm.raw", target="vda"), "crm", 2
+        alpha, FILE_DISK.format(format="raw", path=f"{IMAGES}/crm.raw", target="vda"), "crm", 5
     )
     alpha.run("virsh start crm")
-    with Observer(site, 2) as seen:
+    with Observer(site, 5) as seen:
         seen.writes("alpha")
         alpha.run("holdfast protect crm --move-data --yes")
         site.on_each(lambda one: one.run("sync --file-system /"), site.places)
