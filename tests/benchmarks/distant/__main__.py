@@ -141,7 +141,8 @@ def measure(shop, runs):
                 sys.stdout.write(f"{name}: {links[name]}\n")
             for name, state in bench.links.items():
                 bench.settle()
-                bench.owner.run(f"holdfast group clear {GROUP}; holdfast lead witness")
+                bench.owner.does(f"holdfast group clear {GROUP}")  # there may be nothing to clear
+                bench.owner.run("holdfast lead witness")
                 with state():
                     links[name]["failover"] = bench.failover()
     return found | {"links": links}
