@@ -222,7 +222,7 @@ def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Pat
                     "find /etc/holdfast /var/lib/holdfast-volumes -mindepth 1 -delete"
                 )
 
-        alpha.shell("sync --file-system /srv/holdfast/shop")  # the image does not sync its pg_hba.conf
+        alpha.shell("sync --file-system /srv/holdfast/shop")  # the image never syncs pg_hba.conf
         witness.kill()
         alpha.kill()
         site.desk.run(command("containers.md", "ssh root@10.0.0.2 holdfast rescue", values))
