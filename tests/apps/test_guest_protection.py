@@ -251,7 +251,8 @@ def test_after_a_power_cut_in_a_switch_nothing_starts_until_the_operator_has_cho
     site.holdfast("stop till")
 
 
-def test_a_guest_is_rescued_and_its_cluster_rebuilt(site):
+def test_a_guest_is_rescued_and_its_cluster_rebuilt(site, request, tmp_path):
+    request.addfinalizer(lambda: site.save_journals(tmp_path))
     alpha, beta = site.hosts
     alpha.run(f"qemu-img create -q {IMAGES}/crm.raw 8M")
     live_guest.define(
