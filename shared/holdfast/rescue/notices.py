@@ -5,8 +5,8 @@ the survivor's decider had in the old cluster, so it counts there and nowhere el
 """
 
 import asyncio
-import contextlib
 import logging
+import socket
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
 from holdfast.keys.confirmation import fits, signed_with
+from holdfast.local.threads import in_thread
 from holdfast.structs import replace
 
 ASK_WITHIN, LISTEN_AGAIN = 2.0, 1.0
@@ -86,10 +87,16 @@ async def serve(addresses: list[str], notices: list[Notice]) -> None:
     await asyncio.gather(*map(listen, addresses))
 
 
-async def ask(cluster: ClusterFile, places: Iterable[str], secrets: Path) -> list[Notice]:
-    """The notices that these places have, and that count here."""
+async def ask(
+    cluster: ClusterFile, places: Iterable[str], secrets: Path, patience: float = ASK_WITHIN
+) -> list[Notice]:
+    """The notices that these places have, and that count here.
+
+    `patience`: the seconds for a place that has accepted the connection, and so has notices.
+    """
     addresses = {one for name in places for one in cluster.places()[name].all_addresses()}
-    found = [one for reply in await asyncio.gather(*map(_fetch, addresses)) for one in reply]
+    replies = await asyncio.gather(*(_fetch(address, patience) for address in addresses))
+    found = [one for reply in replies for one in reply]
     try:
         register = operators.read_register(secrets) if found else {}
     except HoldfastError as error:
@@ -98,12 +105,16 @@ async def ask(cluster: ClusterFile, places: Iterable[str], secrets: Path) -> lis
     return [one for one in found if counts(one, cluster.cluster.name, register)]
 
 
-async def _fetch(address: str) -> list[Notice]:
+async def _fetch(address: str, patience: float) -> list[Notice]:
+    def read() -> bytes:
+        # The kernel's time-outs, unlike the event loop's, do not take a stall here for silence.
+        with socket.create_connection((address, RESCUE_PORT), ASK_WITHIN) as link:
+            link.settimeout(patience)
+            with link.makefile("rb") as reply:
+                return reply.readline(1 << 19)
+
     try:
-        async with asyncio.timeout(ASK_WITHIN):
-            reader, writer = await asyncio.open_connection(address, RESCUE_PORT, limit=1 << 19)
-            with contextlib.closing(writer):
-                line = await reader.readline()
+        line = await asyncio.wait_for(asyncio.wrap_future(in_thread(read)), ASK_WITHIN + patience)
         return msgspec.json.decode(line, type=list[Notice])[:MOST_NOTICES]
     except (OSError, ValueError, RecursionError):
         return []

@@ -1,6 +1,7 @@
 """Which notice of a rescue counts, and what the files beside a copy say."""
 
 import asyncio
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -8,10 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from holdfast.console.provision.operators import new_seed
+from holdfast.failover_decider.core.messages import RescuesChecked
+from holdfast.failover_decider.core.state import initial
+from holdfast.failover_decider.shell import rescues
 from holdfast.keys import operators
 from holdfast.rescue import copies, notices
 from holdfast.rescue.mark import epoch_above
 from holdfast.structs import replace
+from holdfast.timing import PROFILES
 from tests.support.decider_world import cluster
 
 NOTICE = notices.Notice(cluster="w", node="beta", groups=["g0"], at="2026-01-01T00:00:00Z")
@@ -64,6 +69,31 @@ async def test_another_program_on_that_port_is_no_rescue(signed, reply, tmp_path
         monkeypatch.setattr(notices, "RESCUE_PORT", server.sockets[0].getsockname()[1])
         found = await notices.ask(cluster(), ["beta"], tmp_path)
     assert found == ([signed] if reply is None else [])
+
+
+async def test_a_decider_that_has_booted_waits_for_a_slow_survivor(signed, tmp_path, monkeypatch):
+    register = {"failover_decider@beta": signed.key}
+    (tmp_path / operators.REGISTER).write_bytes(msgspec.json.encode(register))
+    monkeypatch.setattr(notices, "ASK_WITHIN", 0.1)
+    (tmp_path / "failover_decider").mkdir()
+    timing, home, fed = PROFILES["standard"], SimpleNamespace(state=tmp_path), []
+    rt = SimpleNamespace(
+        cluster=cluster(), place="alpha", timing=timing, secrets=tmp_path, home=home
+    )
+    booted = replace(initial(rt.cluster, timing, "alpha", "boot", 0.0), may_lead_until=0.0)
+
+    async def answer_late(_, writer):
+        await asyncio.sleep(5 * notices.ASK_WITHIN)
+        writer.write(msgspec.json.encode([signed]))
+        writer.close()
+
+    async def other_voters():
+        return ["witness"]
+
+    async with await asyncio.start_server(answer_late, "127.0.0.1", 0) as server:
+        monkeypatch.setattr(notices, "RESCUE_PORT", server.sockets[0].getsockname()[1])
+        await asyncio.wait_for(rescues.watch(rt, lambda: booted, other_voters, fed.append), 20)
+    assert fed == [RescuesChecked(0.0)]
 
 
 @pytest.mark.parametrize(("instance", "in_sync"), [("new", True), ("earlier", False)])

@@ -34,10 +34,14 @@ async def watch(
         left = (state().may_lead_until or 0.0) - now
         # A rescued host's monitor is still heard, and its recovery is not.
         hosts = [one for one in state().nodes.values() if one.node != rt.place]
-        heard = [now - one.recovery_heard < rt.timing.suspect_after for one in hosts]
+        heard = [one.recovery_heard > max(0.0, now - rt.timing.suspect_after) for one in hosts]
         # Silence means nothing while this machine's own network is not up.
         renews = left < LASTS / 2 and (any(heard) or bool(await other_voters()))
-        if not all(heard) and (found := await notices.ask(rt.cluster, others, rt.secrets)):
+        # After a boot, a survivor that is slow must not count as one that has rescued nothing.
+        patience = notices.ASK_WITHIN if state().may_lead_until else LASTS
+        if not all(heard) and (
+            found := await notices.ask(rt.cluster, others, rt.secrets, patience)
+        ):
             break
         if renews:
             feed(RescuesChecked(LASTS))
