@@ -99,7 +99,8 @@ class Story:
         self._worst = worst
         self._watcher, self._observer = Watcher(), Observer()
         self.outcome = Outcome()
-        self._outages: dict[str, float] = {}
+        self._outages: list[float] = []
+        self._first_fault = 0
         """By incident, the seconds for which the client got no answer."""
 
     async def play(self) -> Outcome:
@@ -185,7 +186,7 @@ class Story:
             f"on {fields(recovered)['node']}, {took:.2f} s by its clock, {seen:.2f} s by ours",
             fields(recovered)["node"] == "alpha",
         )
-        self._outages[recovered.correlationid] = phase["longest_outage"]
+        self._outages, self._first_fault = [phase["longest_outage"]], since
         self.outcome.incidents.append(("the ledger was killed", recovered.correlationid))
 
     async def _kill_the_host(self) -> None:
@@ -210,7 +211,7 @@ class Story:
             f"on {fields(moved)['node']}; longest outage {phase['longest_outage']:.2f} s",
             True,
         )
-        self._outages[moved.correlationid] = phase["longest_outage"]
+        self._outages.append(phase["longest_outage"])
         self.outcome.incidents.append(("the host alpha was lost", moved.correlationid))
 
     async def _host_returns(self) -> None:
@@ -296,13 +297,16 @@ class Story:
         await self._audit()
 
     async def _compare_outages(self) -> None:
-        pairs = []
-        for incident, seen in self._outages.items():
-            end = is_event("incident_resolved", key=incident)
-            told = await self._watcher.wait_for(
-                "the end of an incident", end, since=0, timeout=ACT_TIMEOUT
-            )
-            pairs.append((fields(told)["lasted"], seen))
+        end, events = is_event("incident_resolved", node="beta"), self._watcher.seen
+        last = await self._watcher.wait_for(
+            "the end of an incident", end, since=self._first_fault, timeout=ACT_TIMEOUT
+        )
+        ends = filter(is_event("incident_resolved"), events[self._first_fault : events.index(last)])
+        recorded, seen = [fields(one)["lasted"] for one in (*ends, last)], self._outages
+        # A host's processes die one by one. If the ledger is first, both outages are one incident.
+        if len(recorded) != len(seen):
+            recorded, seen = [sum(recorded)], [sum(seen)]
+        pairs = list(zip(recorded, seen, strict=True))
         self._promise(
             "the recorded outages are those that the client saw",
             "; ".join(f"{told:.2f} s recorded, {seen:.2f} s seen" for told, seen in pairs),
