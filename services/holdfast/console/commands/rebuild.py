@@ -94,7 +94,7 @@ async def rebuild(
             plan = replace(await _plan(text, source, machines, how, user), reason=consent.reason)
             if not plan.new_records and (home / REGISTER).exists():
                 return _not_needed(plan, home)
-            shown = rebuild_plan.lines(plan, as_text(plan.text), machines, home)
+            shown = rebuild_plan.lines(plan, machines, home)
             if consent.declines(shown, "Rebuild it?"):
                 return consent.declined
             with exclusive(folder(home)):

@@ -4,12 +4,11 @@ import asyncio
 import contextlib
 import sys
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from holdfast import clock
+from holdfast.checks.names import endpoint
 from holdfast.client.arguments import Timeout
 from holdfast.config.examination import RESCUE_PORT
-from holdfast.config.model import HttpCheck
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.console.deploy import disaster_steps, machine
 from holdfast.console.deploy.running import report
@@ -114,9 +113,7 @@ async def _require_alone(here: Here, group: str) -> None:
 async def _require_no_service(here: Here, group: str) -> None:
     config = here.cluster.groups[group]
     checks = [check for one in config.resources.values() for check in one.checks]
-    ports = {getattr(check, "port", None) for check in checks}
-    for url in (urlsplit(check.url) for check in checks if isinstance(check, HttpCheck)):
-        ports.add(url.port or (443 if url.scheme == "https" else 80))
+    ports = {port for _, port in filter(None, map(endpoint, checks))}
     sections = [one for one in config.resources.values() if isinstance(one, AddressResource)]
     addresses = {(at := one.on_node(node)).address: at for one in sections for node in config.nodes}
     for address, section in addresses.items():
@@ -125,7 +122,7 @@ async def _require_no_service(here: Here, group: str) -> None:
         ip, holder = address.partition("/")[0], ""
         with contextlib.suppress(Unable, OSError):  # the address of another site
             holder = await in_use(section)
-        asked = (sighting.listens([ip], port) for port in ports if port)
+        asked = (sighting.listens([ip], port) for port in ports)
         if holder or any(await asyncio.gather(*asked)):
             problem = f"its address {ip} answers{holder and f': {holder}'}"
             raise HoldfastError(problem, place=group, cure=_SWITCH_OFF)

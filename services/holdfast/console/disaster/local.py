@@ -13,6 +13,7 @@ from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import volumes_of
 from holdfast.config.volumes import DrbdVolume, SharedVolume
+from holdfast.console.deploy.steps import has_left
 from holdfast.console.disaster import sighting
 from holdfast.errors import HoldfastError
 from holdfast.local.boot import boot_id
@@ -56,7 +57,7 @@ class Here:
 
     def has_left(self) -> bool:
         """Whether a rescue, here or elsewhere, has taken the place out of its cluster."""
-        return any((self.state / name).exists() for name in (MARK, SUPERSEDED))
+        return has_left(self.state)
 
     def progress(self, mark: Mark) -> Progress | None:
         """What a recovery that runs now has done about that mark."""

@@ -6,6 +6,7 @@ import msgspec
 
 from holdfast.config.volume_check import replicated
 from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.machine import as_text
 from holdfast.console.disaster import sources
 from holdfast.console.disaster.local import currency
 from holdfast.console.disaster.survivors import Machines
@@ -57,9 +58,9 @@ def require_majority(text: str, machines: Machines) -> None:
             raise HoldfastError(problem, place=", ".join(absent), cure=cure)
 
 
-def lines(plan: Plan, text: str, machines: Machines, home: Path) -> list[str]:
+def lines(plan: Plan, machines: Machines, home: Path) -> list[str]:
     """For the operator. Pure."""
-    cluster = parsed(text)
+    cluster = parsed(as_text(plan.text))
     found = [
         f"Cluster {cluster.cluster.name} is rebuilt with the configuration that {plan.source} has.",
         f"  groups: {', '.join(cluster.groups) or 'none'}",
