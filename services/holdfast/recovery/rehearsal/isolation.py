@@ -89,7 +89,8 @@ def enter(plan: Plan) -> None:
     kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.SHARED)  # as systemd has it on a host
     if plan.systemd:
         units.prepare()
-    _raise_limits()
+    for name in ("MEMLOCK", "NPROC", "MSGQUEUE", "SIGPENDING", "NICE", "RTPRIO", "CORE"):
+        _raise_limit(name, resource.RLIM_INFINITY)
     for number in _DROPPED.values():
         kernel.drop_capability(number)
 
@@ -102,6 +103,8 @@ def become_init(plan: Plan) -> NoReturn:
     for descriptor in (0, 1, 2):
         os.dup2(null, descriptor)
     if plan.systemd:
+        # Only for `LimitNOFILE`: some programs size their tables by the limit that they inherit.
+        _raise_limit("NOFILE", int(Path("/proc/sys/fs/nr_open").read_text()))
         os.execve(units.program(), units.ARGUMENTS, {**clean_environment(), "container": "other"})
     while True:
         os.wait()
@@ -169,11 +172,8 @@ def _copy_routes(routes: dict[int, netlink.Route], links: list[netlink.Link], pr
             netlink.add_default_route(version, netlink.Route(inside[name], route.gateway, source))
 
 
-def _raise_limits() -> None:
+def _raise_limit(name: str, hard: int) -> None:
     """Without CAP_SYS_RESOURCE, a service could not raise its hard limits itself."""
-    most_files = int(Path("/proc/sys/fs/nr_open").read_text())
-    for name in ("NOFILE", "MEMLOCK", "NPROC", "MSGQUEUE", "SIGPENDING", "NICE", "RTPRIO", "CORE"):
-        which = getattr(resource, f"RLIMIT_{name}")
-        hard = most_files if name == "NOFILE" else resource.RLIM_INFINITY
-        with contextlib.suppress(ValueError, OSError):  # the node is a container itself
-            resource.setrlimit(which, (resource.getrlimit(which)[0], hard))
+    which = getattr(resource, f"RLIMIT_{name}")
+    with contextlib.suppress(ValueError, OSError):  # the node is a container itself
+        resource.setrlimit(which, (resource.getrlimit(which)[0], hard))

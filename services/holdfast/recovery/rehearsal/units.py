@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import resource
 import shutil
 from pathlib import Path
 
@@ -20,7 +21,16 @@ _OF_THE_BOOT = (
     *("multi-user", "graphical", "default", "getty"),
 )
 _GENERATORS = ("fstab", "cryptsetup", "veritysetup", "integritysetup", "gpt-auto", "getty", "ssh")
+_WAIT_ONLINE = (
+    *("systemd-networkd-wait-online", "systemd-networkd-wait-online@"),
+    *("NetworkManager-wait-online", "ifupdown-wait-online"),
+)
+"""The sandbox's network is up without a manager. A mask would fail the units that require these."""
+_SUCCEEDS = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=\nExecStart=/bin/true\n"
 _FILES = {
+    **{f"system/{name}.service": _SUCCEEDS for name in _WAIT_ONLINE},
+    # netplan and operators set another command in drop-ins.
+    **{f"system/{name}.service.d/zz-holdfast.conf": _SUCCEEDS for name in _WAIT_ONLINE},
     f"system/{TARGET}": "[Unit]\nDefaultDependencies=no\n"
     + "".join(
         f"{key}=systemd-journald.service systemd-journald-dev-log.socket dbus.socket dbus.service\n"
@@ -47,9 +57,12 @@ def prepare() -> None:
                 shutil.rmtree(path, ignore_errors=True)
     masks = RUNTIME.with_name("system-generators")
     masks.mkdir(parents=True)
-    for name in _GENERATORS:
-        (masks / f"systemd-{name}-generator").symlink_to(os.devnull)
-    for name, text in _FILES.items():
+    for name in "netplan", *(f"systemd-{one}-generator" for one in _GENERATORS):
+        (masks / name).symlink_to(os.devnull)
+    # Recovery has the node's default limit. systemd would pass on its own, which is raised.
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    limit = {"system.conf.d/00-holdfast.conf": f"[Manager]\nDefaultLimitNOFILE={soft}:{hard}\n"}
+    for name, text in (_FILES | limit).items():
         (file := RUNTIME.parent / name).parent.mkdir(exist_ok=True)
         file.write_text(text)
 
