@@ -6,18 +6,20 @@ import os
 import signal
 import struct
 import subprocess
+import sys
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from holdfast.kinds.filesystem import mounting, notes, probe, unmounting
+from holdfast.kinds.filesystem import content, freezing, mounting, notes, probe, unmounting
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.task import ALONE, Problem, Task
 from holdfast.local import mounts
 from holdfast.structs import replace
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
+from tests.support.waiting import until
 from tests.volumes.tools import need, run
 
 pytestmark = pytest.mark.slow
@@ -235,3 +237,36 @@ def test_a_share_is_no_path_that_is_missing(tmp_path):
         notes.forget(task)
         assert probe.probe(task)[0] is Answer.THERE
         stopped(task, tmp_path)
+
+
+def test_a_new_ext4_ignores_the_nodes_default_features(tmp_path, monkeypatch):
+    (defaults := tmp_path / "conf").write_text("[fs_types]\next4 = {\nfeatures = orphan_file\n}\n")
+    monkeypatch.setenv("MKE2FS_CONFIG", str(defaults))
+    run("truncate", "--size=16M", image := tmp_path / "image")
+    with loop_device(image) as device:
+        content.make(Task(mountpoint="/srv", volume="data", type="ext4"), str(device), "")
+        features = run("dumpe2fs", "-h", device)
+    assert "orphan_file" not in features
+    assert "has_journal" in features
+
+
+@pytest.mark.parametrize("check", [{}, {"check": "repair"}])
+def test_an_unknown_feature_is_no_damage(tmp_path, check):
+    with disk(tmp_path) as task:
+        run("debugfs", "-w", "-R", "feature FEATURE_C30", task.device)
+        with pytest.raises(Problem, match=r"FEATURE_C30.*newer e2fsprogs"):
+            mounting.start(replace(task, **check))
+
+
+async def test_a_writer_that_sleeps_for_another_reason_shows_no_freeze(task, tmp_path):
+    """A parent of `vfork` sleeps as deeply as one who waits for a folder's lock."""
+    os.mkfifo(pipe := tmp_path / "pipe")
+    opening = [(os.POSIX_SPAWN_OPEN, 0, str(pipe), os.O_RDONLY, 0)]
+    script = f"import os; os.posix_spawn('/bin/true', ['true'], {{}}, file_actions={opening})"
+    with subprocess.Popen([sys.executable, "-c", script]) as writer:  # noqa: ASYNC220
+        try:
+            await until(lambda: ") D " in Path(f"/proc/{writer.pid}/stat").read_text())
+            (notes.folder(task) / "writer").write_text(str(writer.pid))
+            assert not freezing.frozen(task)
+        finally:
+            pipe.write_text("")

@@ -13,8 +13,13 @@ _AT_ONCE = 4 << 20
 _SECTOR = 4096
 _ZERO = 2
 """Of `base:allocation`: it reads as zeroes."""
-_MKFS_OPTIONS = {"ntfs": ("--quick", "--force")}
-"""Without them mkfs.ntfs zeroes what is blank already, and refuses a disk without partitions."""
+_EXT4_FEATURES = (
+    "none,sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr,"
+    "has_journal,extent,huge_file,flex_bg,metadata_csum,64bit,dir_nlink,extra_isize"
+)
+"""Debian 12's defaults. Debian 13 adds `orphan_file`, which RHEL 9's e2fsck does not know."""
+_MKFS_OPTIONS = {"ext4": ("-O", _EXT4_FEATURES), "ntfs": ("--quick", "--force")}
+"""By default mkfs.ntfs zeroes what is blank already, and refuses a disk without partitions."""
 _NOTHING, _SEVERAL = 2, 8
 
 

@@ -10,12 +10,15 @@ import time
 from pathlib import Path
 
 from holdfast.kinds.filesystem import notes
-from holdfast.kinds.filesystem.files import field, unless_gone
+from holdfast.kinds.filesystem.files import unless_gone
 from holdfast.kinds.filesystem.programs import log
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local.absent import may_be_absent
 
 _THAW = 0xC0045878
 WITHIN, SLOW, ASK_AGAIN = 0.3, 2.0, 0.01
+_OF_A_FREEZE = ("percpu_rwsem_wait", "percpu_down_read", "sb_start_write", "mnt_want_write")
+"""Where a frozen writer sleeps, innermost first. The kernel's build decides which one is shown."""
 
 
 def thaw(point: str) -> None:
@@ -55,9 +58,9 @@ def frozen(task: Task) -> bool:
 
 
 def _waits(pid: str) -> bool:
-    """Whether it sleeps in the kernel, and not for the lock of the folder, as under heavy writes.
-    The name of the function in which a frozen writer sleeps depends on the kernel's build."""
-    with unless_gone():
-        asleep = field(Path("/proc", pid, "status").read_text(), "State").startswith("D")
-        return asleep and "down_write" not in Path("/proc", pid, "wchan").read_text()
-    return False
+    """Whether the writer waits for a thaw, and not for the lock of a busy folder."""
+    functions = ""
+    for file in "wchan", "stack":  # the first may be imprecise, and the second forbidden
+        with may_be_absent(or_forbidden=True):
+            functions += Path("/proc", pid, file).read_text()
+    return any(name in functions for name in _OF_A_FREEZE)

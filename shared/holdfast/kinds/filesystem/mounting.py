@@ -5,6 +5,7 @@ Journals are replayed: by the check of ext4, and by the kernel at the mount of a
 
 import contextlib
 import os
+import re
 import stat
 from collections.abc import Callable
 
@@ -29,6 +30,8 @@ _CORRECTED = 3
 """fsck: errors were corrected, or the system should be rebooted, which nobody has mounted."""
 _MOST_NAMES = 3
 _DAMAGED = "structure needs cleaning"
+_UNKNOWN_FEATURE = re.compile(r"\bFEATURE_[CIR]\d+\b")
+"""As e2fsck names one, in any language."""
 
 
 def check_before_mount(task: Task, type: str, device: str, replay: Callable[[], None]) -> None:
@@ -58,6 +61,12 @@ def check_before_mount(task: Task, type: str, device: str, replay: Callable[[], 
     if code == _NOT_INSTALLED:
         log(f"not checked: {command[0]} is not installed")
     elif not 0 <= code <= good:
+        if unknown := _UNKNOWN_FEATURE.findall(output):
+            raise Problem(
+                f"the {type} of {task.name} has features that this node's e2fsck does not know "
+                f"({', '.join(unknown)}): install a newer e2fsprogs, or see `Blank volumes` in the "
+                "README of this kind"
+            )
         if repair:
             raise Problem(f"`{' '.join(command)}` failed: {last(output)}")
         raise Problem(damaged(task, type, device, last(output)))
