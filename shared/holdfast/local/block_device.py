@@ -14,14 +14,14 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from holdfast.local import proctable
+from holdfast.local import absent, proctable
 from holdfast.local.absent import may_be_absent
 
 _BY_NUMBER = Path("/sys/dev/block")
 _PR_SET_IO_FLUSHER = 57
 
 
-def number(path: str) -> str:
+def number(path: str | Path) -> str:
     """The number of the block device at a path; "" if there is none."""
     try:
         found = os.stat(path)
@@ -74,6 +74,23 @@ def held(device: str) -> bool:
             raise
         return error.errno == errno.EBUSY
     return False
+
+
+def built_on(device: str) -> tuple[str, str] | None:
+    """Which devices hold the disk or its partitions, and the commands that deactivate them."""
+    disk, found = (_BY_NUMBER / device).resolve(), {}
+    with contextlib.suppress(OSError):  # the answer only explains a refusal
+        for part in disk, *(one.parent for one in absent.glob(disk, f"{disk.name}*/partition")):
+            for holder in absent.glob(part, "holders/*"):
+                if (holder / "md").exists():
+                    found[holder.name] = f"mdadm --stop /dev/{holder.name}"
+                elif (holder / "dm").exists():
+                    name = (holder / "dm/name").read_text().strip()
+                    found[name] = f"dmsetup remove {name}"
+                    if (holder / "dm/uuid").read_text().startswith("LVM-"):
+                        # Not by name: a guest's volume group may be named like the host's.
+                        found[name] = f"vgchange -an --devices /dev/{part.name}"
+    return (", ".join(found), "; ".join(dict.fromkeys(found.values()))) if found else None
 
 
 def writers(device: str) -> list[int]:

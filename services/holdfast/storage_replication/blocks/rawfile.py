@@ -11,6 +11,7 @@ import stat
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
+from holdfast.local import block_device
 from holdfast.local.disk_reserve import room
 from holdfast.storage_replication.blocks.threads import Flusher, Workers
 from holdfast.storage_replication.interfaces import Done, Extent
@@ -372,6 +373,13 @@ def _open(path: Path, read_only: bool) -> tuple[int, bool]:
 
 
 def _unusable(path: Path, error: OSError) -> BackingError:
+    if error.errno == errno.EBUSY and (held := block_device.built_on(block_device.number(path))):
+        return BackingInUse(
+            f"this host has activated {held[0]} on it",
+            place=str(path),
+            cure=f"if that is a guest's, run `{held[1]}`; "
+            'see "A copy on a block device" in docs/volumes.md',
+        )
     if isinstance(error, BlockingIOError) or error.errno == errno.EBUSY:
         return BackingInUse(
             "another process holds it",

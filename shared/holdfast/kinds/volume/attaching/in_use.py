@@ -5,13 +5,19 @@ import stat
 from pathlib import Path
 
 from holdfast.kinds.volume.attaching.attachments import AttachError
-from holdfast.local import mounts, proctable
+from holdfast.local import block_device, mounts, proctable
 
 SHOWN = 5
 
 
 def in_use(path: Path, reason: str) -> AttachError:
     """Why it is not detached: the users that were found, or whoever refused."""
+    if held := block_device.built_on(block_device.number(path)):
+        return AttachError(
+            f"it is in use: this host has activated {held[0]} on it",
+            place=str(path),
+            cure=f"unmount what `lsblk {path}` shows, run `{held[1]}`, then detach again",
+        )
     return AttachError(
         f"it is in use: {reason}",
         place=str(path),
