@@ -92,7 +92,10 @@ def name(run: str, domain: str) -> str:
 
 
 def make(original: Element, run: str, folder: Path, views: Mapping[str, View]) -> Clone:
-    """`views`: by the socket of the real volume. Raises Unable for what cannot be rehearsed."""
+    """`folder`: for the output of serial ports. `views`: by the socket of the real volume.
+
+    Raises Unable for what cannot be rehearsed.
+    """
     domain = copy.deepcopy(original)
     clone = Clone(name(run, original.findtext("name", "")), domain)
     for part in list(domain):
@@ -102,6 +105,8 @@ def make(original: Element, run: str, folder: Path, views: Mapping[str, View]) -
             raise _unknown(part)
     if any(original.find(tag) is not None for tag in _TUNING if tag != "resource"):
         clone.not_tried.append("huge pages, pinning and limits")
+    if original.find("devices/interface/filterref") is not None:
+        clone.not_tried.append("the rules of the network filters")
     _child(domain, "name").text = clone.name
     own = str(uuid.UUID(_digest(clone.name)))
     _child(domain, "uuid").text = uuid_prefix(run) + own[len(uuid_prefix(run)) :]
@@ -141,7 +146,7 @@ def _device(
             _card(clone, device, number)
         case port if port in _PORTS:
             _host_end(device, "file")
-            SubElement(device, "source", path=str(folder / f"{CONSOLE}-{number}"))
+            SubElement(device, "source", path=str(folder / f"{clone.name}.{CONSOLE}-{number}"))
         case "channel" if device.find("target[@type='virtio']") is not None:
             agent = device.find(f"target[@name='{AGENT}']") is not None
             _host_end(device, "unix" if agent else "null")  # libvirt chooses the socket

@@ -9,7 +9,7 @@ import json
 import os
 import shutil
 from pathlib import Path
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, SubElement
 
 from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.rehearsing import Stage
@@ -50,7 +50,7 @@ async def provide(clone: Clone, original: Element, stage: Stage, config: VmResou
     images = _Images(clone, stage)
     for disk in clone.images:
         await images.lead(disk)
-    await definition.grant_sockets(clone.definition, *images.sockets)
+    await definition.grant_sockets(clone.definition)
 
 
 def remove(run: str) -> None:
@@ -115,7 +115,7 @@ class _Images:
 
     def __init__(self, clone: Clone, stage: Stage) -> None:
         self._clone, self._stage = clone, stage
-        self.sockets: list[str] = []
+        self._served = 0
 
     async def lead(self, disk: Element) -> None:
         """Change the disk's source."""
@@ -124,7 +124,7 @@ class _Images:
         path, kind = source.get("file", ""), "raw" if driver is None else driver.get("type", "raw")
         if source.get("startupPolicy") == "optional" and not await self._exists(path):
             source.set("file", str(self._stage.folder / "absent"))
-        elif file := await self._on_volume(path, kind, MOST_LAYERS):
+        elif file := await self._on_volume(disk, path, kind, MOST_LAYERS):
             source.set("file", str(file))
         elif source.find("encryption") is not None:
             raise Unable(f"its encrypted image {path} is on no volume of the group")
@@ -138,8 +138,12 @@ class _Images:
     async def _exists(self, path: str) -> bool:
         return await asyncio.to_thread(lambda: _found(path, self._stage).exists())
 
-    async def _on_volume(self, path: str, kind: str, layers: int) -> Path | None:
-        """The view's image, with a header that names no file of the node; None if it has none."""
+    async def _on_volume(self, layer: Element, path: str, kind: str, layers: int) -> Path | None:
+        """The view's image, with a header that names no file of the node; None if it has none.
+
+        The images below it are added to `layer`: AppArmor keeps libvirt's helper from reading most
+        headers in the rehearsal's folder, and QEMU may open only what that helper finds.
+        """
         if not await self._exists(path):
             raise ActionFailed(f"its image {path} does not exist")
         if not await asyncio.to_thread(self._stage.on_volume, path):
@@ -150,14 +154,19 @@ class _Images:
         info = json.loads(await _run("qemu-img", "info", "--output=json", "-f", kind, str(file)))
         if kind != "qcow2" or "data-file" in info["format-specific"]["data"] or not layers:
             raise Unable(f"its image {path} may lead to other files: only plain qcow2 and raw do")
+        below = SubElement(layer, "backingStore")  # an empty one ends the chain
         if backing := info.get("backing-filename"):
             path = os.path.join(os.path.dirname(path), backing)
             kind = info.get("backing-filename-format", "raw")
-            if found := await self._on_volume(path, kind, layers - 1):
+            if found := await self._on_volume(below, path, kind, layers - 1):
                 backing = str(found)
+                below.set("type", "file")
+                SubElement(below, "source", file=backing)
             else:
                 socket = await self._serve(path, kind, writable=False)
                 backing, kind = f"nbd+unix:///?socket={socket}", "raw"
+                clones.lead_to_socket(below, socket)
+            SubElement(below, "format", type=kind)
             await _run("qemu-img", "rebase", "-u", "-f", "qcow2", "-F", kind, "-b", backing, file)
         return file
 
@@ -170,9 +179,9 @@ class _Images:
                 "use: only a switchover can test this guest"
             )
         # A domain's name may be too long for a socket.
-        own = f"{self._clone.definition.findtext('uuid', '')[-8:]}-{len(self.sockets)}"
+        own = f"{self._clone.definition.findtext('uuid', '')[-8:]}-{self._served}"
         socket = _SOCKET.format(name=clones.prefix(self._stage.id) + own)
-        self.sockets.append(socket)
+        self._served += 1
         group = self._stage.cgroup.path / "guests"
         script = 'mkdir -p "$0" && echo $$ >"$0/cgroup.procs" && exec "$@"'
         server = ("qemu-nbd", "--fork", "--snapshot" if writable else "--read-only")

@@ -52,9 +52,14 @@ async def qemu_user(definition: Element) -> int | str:
     return int(user) if user.isdecimal() else user
 
 
+def nbd_sockets(definition: Element) -> list[str]:
+    """The sockets of a domain's disks, and of the images below them."""
+    return values(definition, "disk//source[@protocol='nbd']/host", "socket")
+
+
 async def grant_sockets(definition: Element, *others: str) -> None:
     """Give its NBD sockets to QEMU's user, as libvirt itself does with files and devices."""
-    if sockets := [*values(definition, "disk/source[@protocol='nbd']/host", "socket"), *others]:
+    if sockets := [*nbd_sockets(definition), *others]:
         user = await qemu_user(definition)
         for socket in sockets:
             await asyncio.to_thread(_grant, socket, user)

@@ -5,6 +5,7 @@ The hook, the footprint and the monitor know a domain by its name, which the clo
 
 import asyncio
 import contextlib
+import glob
 import re
 import signal
 from collections.abc import Coroutine
@@ -19,7 +20,14 @@ from holdfast.config.ordering import guest_of
 from holdfast.kinds.base import ActionFailed, Running, TooSlow, Unable
 from holdfast.kinds.rehearsing import Stage
 from holdfast.kinds.section import HttpCheck, TcpCheck
-from holdfast.kinds.vm import answers, clone_files, clone_network, definition, requirements
+from holdfast.kinds.vm import (
+    answers,
+    apparmor,
+    clone_files,
+    clone_network,
+    definition,
+    requirements,
+)
 from holdfast.kinds.vm import clone as clones
 from holdfast.kinds.vm.qemu import PID_FILES, Qemu, find
 from holdfast.kinds.vm.section import VmResource
@@ -151,7 +159,10 @@ class Guest:
         if lacking := await requirements.lacking(original):
             raise ActionFailed(lacking)
         views = {stage.sockets[name]: view for name, view in stage.views.items()}
-        clone = clones.make(original, stage.id, stage.folder, views)
+        # SELinux lets virtlogd write a console only among libvirt's logs. Their folder may be
+        # missing until the node has started a guest.
+        await asyncio.to_thread(clone_files.LOGS.mkdir, parents=True, exist_ok=True)
+        clone = clones.make(original, stage.id, clone_files.LOGS, views)
         self._agent = original.find(f"devices/channel/target[@name='{clones.AGENT}']") is not None
         self._disks = original.find("devices/disk[@device='disk']") is not None
         self._links = await clone_network.plan(clone.cards, self._targets())
@@ -166,7 +177,10 @@ class Guest:
         try:
             await asyncio.shield(self._creating)
         except ActionFailed as error:
-            raise ActionFailed(str(error).rpartition(f"{file}; ")[2]) from error
+            said = str(error).rpartition(f"{file}; ")[2]
+            if any(one in said for one in definition.nbd_sockets(clone.definition)):
+                await _require_rules(original, clone.definition)
+            raise ActionFailed(said) from error
         if (qemu := find(self.domain.name)) is None:
             raise ActionFailed("QEMU has ended at its start")
         self._qemu = qemu
@@ -223,7 +237,7 @@ class Guest:
 
     def console(self) -> list[str]:
         """The last lines of its serial ports."""
-        files = sorted(self._stage.folder.glob(f"{clones.CONSOLE}-*"))
+        files = sorted(clone_files.LOGS.glob(f"{glob.escape(self.domain.name)}.{clones.CONSOLE}-*"))
         return [line for file in files for line in _last_lines(file)][-LINES:]
 
     async def close(self) -> None:
@@ -273,6 +287,15 @@ class Guest:
     def _leased(self, address: IPv4Address) -> None:
         label = self._config.domain
         self._stage.not_tried(f"the real DHCP server: {label} was given {address}, as in its check")
+
+
+async def _require_rules(original: ElementTree.Element, clone: ElementTree.Element) -> None:
+    """An AppArmor rule that only the clone lacks says nothing about a real start."""
+    uuid = original.findtext("uuid", "")
+    if cure := await apparmor.blocked(uuid, definition.nbd_sockets(original)):
+        raise ActionFailed(cure)
+    if cure := await apparmor.blocked("", definition.nbd_sockets(clone)):
+        raise Unable(cure)
 
 
 async def _domains(prefix: str) -> list[str]:

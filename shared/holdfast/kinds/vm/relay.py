@@ -26,6 +26,7 @@ import uvloop
 from holdfast.bus.certificates import RenewedContext
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
+from holdfast.kinds.vm import selinux
 from holdfast.local.tls import common_name
 from holdfast.parsing.text import printable
 
@@ -132,8 +133,9 @@ class _Relay:
                 cure = "see its recovery, and that firewalls let `cluster.migration_port` through"
                 raise _Broken(f"no tunnel to {peer} at {host}:{port} ({why}): {cure}") from None
             self._open(channel, (reader, writer))
-        for channel in (LIBVIRT, MEMORY):
-            await self._listen(channel)
+        await self._listen(LIBVIRT)
+        selinux.label_new_sockets()  # libvirt connects to the next one with the guest's label
+        await self._listen(MEMORY)
         self._link.send(CONNECTED.encode())
 
     async def _listen(self, channel: str) -> None:

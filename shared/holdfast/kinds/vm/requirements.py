@@ -18,7 +18,7 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm import definition as definitions
 from holdfast.kinds.vm import hypervisor
 from holdfast.kinds.vm.hypervisor import FIRMWARE_CURE
-from holdfast.kinds.vm.virsh import Domain, failure, virsh
+from holdfast.kinds.vm.virsh import Domain, NoAnswer, failure, virsh
 from holdfast.local import image, mounts
 from holdfast.local.file_trees import is_below
 from holdfast.wire.domains import LONGEST_DEFINITION, GuestFit, GuestNeeds
@@ -132,6 +132,24 @@ async def _certain(definition: Element) -> list[str]:
             for network in wanted
             if network not in active
         ]
+    return found + await _filters_lacked(definition)
+
+
+async def _filters_lacked(definition: Element) -> list[str]:
+    """libvirt looks a network filter up only at the start, with those that it refers to."""
+    wanted = set(definitions.values(definition, "interface/filterref", "filter"))
+    found, seen = [], set[str]()
+    while left := wanted - seen:
+        seen.add(name := min(left))
+        try:
+            rules = definitions.parse(await virsh("nwfilter-dumpxml", f"--nwfilter={name}"))
+        except NoAnswer:
+            raise
+        except ActionFailed:
+            cure = "copy it there with `virsh nwfilter-dumpxml` and `virsh nwfilter-define`"
+            found.append(f"this node lacks libvirt's network filter {name}: {cure}")
+        else:
+            wanted |= {one.get("filter", "") for one in rules.iterfind("filterref")}
     return found
 
 

@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Self
 import msgspec
 
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.vm import relay
+from holdfast.kinds.vm import relay, selinux
 from holdfast.kinds.vm.relay import Plan
 from holdfast.local.stopping import end
 from holdfast.local.unix_path import MAX_ADDRESS
@@ -37,6 +37,7 @@ def empty_folder(folder: Path, owner: int | str = 0) -> None:
     SOCKETS.mkdir(parents=True, exist_ok=True)
     SOCKETS.chmod(0o711)
     folder.mkdir(mode=0o700)
+    selinux.label_folder(folder)  # its path cannot change: the peer may run an older version
     shutil.chown(folder, owner)
 
 

@@ -62,6 +62,11 @@ def test_paths_and_ports_of_the_node_are_led_elsewhere(device):
     assert "node" not in shown(made(device))
 
 
+def test_a_network_filter_is_named_as_not_tried():
+    card = '<interface type="bridge"><filterref filter="office"/></interface>'
+    assert made(card).not_tried == ["the rules of the network filters"]
+
+
 def test_nothing_is_dumped_and_no_reserved_memory_is_taken():
     more = "<on_crash>coredump-restart</on_crash><memoryBacking><hugepages/></memoryBacking>"
     one = made('<watchdog model="i6300esb" action="dump"/>', more)

@@ -116,6 +116,13 @@ async def test_a_pool_must_know_the_volume(answering):
     assert "`virsh pool-refresh nas`" in lack
 
 
+async def test_a_network_filter_needs_those_that_it_refers_to(answering):
+    office = '<filter><filterref filter="office"/><filterref filter="printers"/></filter>'
+    answering(f"*=office) echo '{office}'; exit;; *=printers) echo error: no such filter >&2")
+    wanted = definition.parse(XML.format('<interface><filterref filter="office"/></interface>'))
+    assert "network filter printers" in await requirements.lacking(wanted)
+
+
 async def test_a_running_guest_needs_its_network_and_not_the_bridge_behind_it(answering):
     card = '<interface type="bridge"><source network="lan" bridge="br7"/></interface>'
     running = definition.parse(XML.format(card))

@@ -279,6 +279,8 @@ def warnings(plan: Plan, answers: preflight.Answers) -> Iterator[str]:
                 yield f"{target}: {path} is not replicated, so it must be one device on all nodes"
     if guest.selinux and plan.destinations:
         yield "SELinux may keep QEMU from the volumes on any node: see docs/protect-guest.md"
+    elif guest.selinux and plan.stage == "new":
+        yield "SELinux may forbid its live migration and its rehearsal: see docs/protect-guest.md"
     if plan.stage == "new" and not plan.section.migrates_live():
         yield from not_live(plan, answers)
         yield (
