@@ -104,7 +104,7 @@ class Security:
     apparmor: bool = False
     profiles: list[str] = field(default_factory=list)
     qemu_rules: list[str] | None = None
-    """The paths in the local rules of libvirt's QEMU; None if AppArmor does not confine QEMU."""
+    """The paths in the local rules of libvirt's QEMU; None if AppArmor checks no socket."""
     denial: str = ""
     """The last one of a day that names Holdfast."""
 
@@ -125,6 +125,7 @@ class System:
     """The programs and files of the plan that are not here."""
     former_python: str = ""
     """The Python of the installed services, if the distribution has gone on to a newer one."""
+    lvm_devices_section: str = ""
 
 
 @dataclass(frozen=True)
@@ -187,6 +188,7 @@ def system(plan: Plan, root: Path) -> System:
             *(one for one in plan.files if not os.access(one, os.R_OK)),
         ],
         former_python=_former_python(root) if installed == "systemd" else "",
+        lvm_devices_section=_output(str(root / "sbin/lvmconfig"), "--type=full", "devices")[:8000],
     )
 
 
@@ -316,17 +318,15 @@ def security(root: Path) -> Security:
     apparmor = _read(root / "sys/module/apparmor/parameters/enabled").startswith("Y")
     loaded = _read(root / "sys/kernel/security/apparmor/profiles")
     enforced = re.findall(r"^(.*) \((?:enforce|kill)\)$", loaded, re.MULTILINE)
-    rules = None
-    if apparmor and os.path.exists(root / "etc/apparmor.d/abstractions/libvirt-qemu"):
-        files = [root / "etc/apparmor.d/local/abstractions/libvirt-qemu"]
-        files += (root / "etc/apparmor.d/abstractions/libvirt-qemu.d").glob("*")
-        text = "\n".join(map(_read, files))
-        rules = re.findall(r'^[^#/\n]*(/[^\s"]{1,200})"?\s+\w*w', text, re.MULTILINE)[:32]
+    checks_sockets = any(root.glob("sys/kernel/security/apparmor/features/network*/af_unix"))
+    folder, qemu = root / "etc/apparmor.d", "abstractions/libvirt-qemu"
+    text = "\n".join(map(_read, [folder / "local" / qemu, *folder.glob(f"{qemu}.d/*")]))
+    rules = re.findall(r'^[^#/@\n]*([/@][^\s"]{1,200})"?\s+\w*w', text, re.MULTILINE)[:32]
     return Security(
         selinux=selinux,
         apparmor=apparmor,
         profiles=[one[:200] for one in enforced if _OURS.search(one)][:8],
-        qemu_rules=rules,
+        qemu_rules=rules if checks_sockets and os.path.exists(folder / qemu) else None,
         denial=_denial(root) if selinux or apparmor else "",
     )
 

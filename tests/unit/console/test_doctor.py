@@ -212,7 +212,8 @@ def denial(age: float, name: str) -> str:
 
 
 APPARMOR = {"sys/module/apparmor/parameters/enabled": "Y\n"}
-LIBVIRT = APPARMOR | {"etc/apparmor.d/abstractions/libvirt-qemu": ""}
+DEBIAN = APPARMOR | {"etc/apparmor.d/abstractions/libvirt-qemu": ""}
+LIBVIRT = DEBIAN | {"sys/kernel/security/apparmor/features/network/af_unix": "yes\n"}
 LOCAL_RULES = "etc/apparmor.d/local/abstractions/libvirt-qemu"
 PROFILES, AUDIT = "sys/kernel/security/apparmor/profiles", "var/log/audit/audit.log"
 PERMISSIVE = {"sys/fs/selinux/enforce": "0"}
@@ -229,12 +230,35 @@ PERMISSIVE = {"sys/fs/selinux/enforce": "0"}
         (APPARMOR | {PROFILES: "/opt/holdfast/bin/python (enforce)\n"}, "warn alpha: AppArmor"),
         (LIBVIRT | {LOCAL_RULES: "# /run/holdfast-*.sock rw,\n"}, "warn alpha: no rule lets"),
         (LIBVIRT | {LOCAL_RULES: "  /run/holdfast-*.sock rw,\n"}, "pass"),
+        (LIBVIRT | {LOCAL_RULES: "@{run}/holdfast-* rw,\n"}, "pass"),
+        (LIBVIRT | {LOCAL_RULES: "/run/holdfast-disk.sock rw,\n"}, "warn alpha: no rule lets"),
+        (DEBIAN, "pass"),
     ],
 )
 def test_selinux_and_apparmor(tmp_path, files, expected):
     write(tmp_path, files)
     examined = {"alpha": place(security=facts.security(tmp_path))}
     has(lines("security", examined=examined, cluster=cluster(more=GUEST)), expected)
+
+
+@pytest.mark.parametrize(
+    ("path", "settings", "expected"),
+    [
+        ("/dev/disk/by-id/wwn-1", 'global_filter=["a|.*|"]', ["warn"]),
+        ("/dev/sdb", 'global_filter=["r|^/dev/sdb$|"]', ["warn"]),
+        ("/dev/sdb", 'global_filter=["a|sd|","r|.*|"]', ["warn"]),
+        ("/dev/sdb", 'global_filter=["a|sda|","r|.*|"]', ["pass"]),
+        ("/dev/sdb", 'global_filter=["r|sdb|","a|.*|"]', ["warn"]),
+        ("/dev/sdb", "use_devicesfile=1", []),
+        ("/dev/sdb", "", []),
+        ("/dev/host/copy", "use_devicesfile=0", []),
+        ("/srv/d", "use_devicesfile=0", []),
+    ],
+)
+def test_lvm_must_ignore_the_disk_of_a_guests_copy(path, settings, expected):
+    examined = {"alpha": place(system=System(lvm_devices_section=settings))}
+    found = lines("lvm", examined=examined, cluster=cluster(more=GUEST.replace("/srv/d", path)))
+    assert [one.split()[0] for one in found] == expected
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,7 @@ CHECKS: dict[str, Check] = {
     "fsync": _each(machine_checks.fsync),
     "boot": _each(machine_checks.boot),
     "security": _each(machine_checks.security),
+    "lvm": _each(machine_checks.lvm),
     "watchdog": _each(machine_checks.watchdog),
     "agents": _each(machine_checks.fence_agents),
     "power": cluster_checks.fence_power,

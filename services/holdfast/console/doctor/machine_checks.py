@@ -1,12 +1,14 @@
 """The checks of one machine by its facts. Pure."""
 
+import contextlib
+import re
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 
 from holdfast.config import ClusterFile
-from holdfast.config.volumes import ReplicatedVolume
+from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.console.deploy.machine import STATE, STORE, unit_name
 from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
+from holdfast.kinds.vm import apparmor
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.volume.section import VolumeResource
 from holdfast.local.facts import GATHER_WITHIN, Disk
@@ -18,6 +20,8 @@ _VOLATILE, _REMOTE = ("tmpfs", "ramfs"), ("nfs", "nfs4", "cifs", "smb3", "ceph",
 _HOST_SERVICES = ("storage_replication", "monitor", "recovery")
 _LATE = Verdict("skip", f"not found out within {GATHER_WITHIN:.0f} s", "run the doctor again")
 _FASTER = "put it on a faster local disk, or take other load off this one"
+_SCANNED_BY_LVM = re.compile(r"/dev/((disk|md|zvol)/(?!by-id/dm-).*|[^/]+)")
+"""The names of block devices other than logical volumes."""
 
 
 def install(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
@@ -165,19 +169,53 @@ def security(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdic
         cure = f"allow it with {'audit2allow' if seen.selinux else 'aa-logprof'}, on every place"
         problems.append(Verdict("warn", f"denied within the last day: {seen.denial}", cure))
     if evidence.cluster is not None and seen.qemu_rules is not None:
-        for socket in _guest_sockets(evidence.cluster, place):
-            if not any(fnmatchcase(socket, rule) for rule in seen.qemu_rules):
-                cure = f"add `{socket} rw,` to /etc/apparmor.d/local/abstractions/libvirt-qemu"
-                problems.append(Verdict("warn", f"no rule lets QEMU use {socket}", cure))
+        copies = _guest_copies(evidence.cluster, place)
+        sockets = [apparmor.with_views(one.socket) for one in copies if one.socket]
+        for rule in apparmor.missing_rules(seen.qemu_rules, sockets):
+            text = "no rule lets QEMU use all sockets of a volume and of its rehearsals"
+            cure = f"add `{rule}` to /etc/apparmor.d/local/abstractions/libvirt-qemu"
+            problems.append(Verdict("warn", text, cure))
     yield from problems or [Verdict("pass", "neither SELinux nor AppArmor is seen to interfere")]
 
 
-def _guest_sockets(cluster: ClusterFile, place: str) -> Iterator[str]:
+def lvm(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """udev activates a guest's LVM on the disk of a copy, which locks the data path out."""
+    settings = found.facts.system.lvm_devices_section if found.facts.system else ""
+    if evidence.cluster is None or not settings or "use_devicesfile=1" in settings:
+        return
+    paths = (one.path for one in _guest_copies(evidence.cluster, place))
+    for path in filter(_SCANNED_BY_LVM.fullmatch, paths):
+        is_link = path.startswith(("/dev/disk/", "/dev/zvol/"))
+        infix = "-part" if is_link else "p" * path[-1].isdigit()
+        rejected = _filtered(settings, path) == _filtered(settings, f"{path}{infix}1") == "r"
+        # A disk has several names, and LVM takes the disk if a pattern accepts any of them.
+        if rejected and _filtered(settings, "/dev/disk/by-id/another-name") != "a":
+            yield Verdict("pass", "LVM's filter rejects the disk of a guest's copy")
+            continue
+        text = f"this host would activate a guest's LVM on {path}, and lock the volume's copy out"
+        cure = (
+            f'put `"r|^{path}({infix}[0-9]+)?$|"` first in `global_filter` of /etc/lvm/lvm.conf, '
+            "remove any `a|.*|` there, then run `update-initramfs -u` or `dracut -f`"
+        )
+        yield Verdict("warn", text, cure)
+
+
+def _filtered(settings: str, path: str) -> str:
+    """Whether LVM's `global_filter` accepts the name ("a"), rejects it ("r"), or neither."""
+    patterns = settings.partition("global_filter=")[2].partition("\n")[0]
+    with contextlib.suppress(re.error):
+        for action, pattern in re.findall(r'"([ar]).([^"]*)[^"]"', patterns):
+            if re.search(pattern, path):
+                return str(action)
+    return ""
+
+
+def _guest_copies(cluster: ClusterFile, place: str) -> Iterator[VolumeMember]:
     for group in cluster.groups.values():
         resources = group.resources.values()
         if any(isinstance(one, VmResource) for one in resources):
             used = [cluster.volumes[r.volume] for r in resources if isinstance(r, VolumeResource)]
             for volume in used:
                 member = volume.members.get(place) if isinstance(volume, ReplicatedVolume) else None
-                if member and member.socket:
-                    yield member.socket
+                if member:
+                    yield member
