@@ -221,6 +221,11 @@ MEANINGS: dict[str, dict[str, str]] = {
         "password_file": "on every node: a file with the password alone, or the server's "
         "configuration file with `requirepass`",
     },
+    "HandshakeCheck": {
+        **_SERVER,
+        "tls": "the connection begins with TLS; the certificate is not verified",
+        "greeting": "the server must speak first; whatever it says passes",
+    },
     "HttpCheck": {
         "url": "may include credentials for Basic authentication: `http://user:password@host/`",
         "status": 'accepted status codes and ranges, such as `[200, "401-403"]`; default '

@@ -126,6 +126,8 @@ class ProbeName(StrEnum):
         "MySQL or MariaDB answers a ping, for the `mysql` check at position n of `checks`.")
     REDIS = ("redis-<n>", "application", "monitor", _RESOURCE,
         "Redis answers PING, for the `redis` check at position n of `checks`.")
+    HANDSHAKE = ("handshake-<n>", "application", "monitor", _RESOURCE,
+        "A server greets or agrees on TLS, for the `handshake` check at position n of `checks`.")
     PROBE = ("probe", "application", "monitor", _RESOURCE,
         "The `probe` command or OCF `monitor` of a resource without checks finds it running.")
     CHECKS = ("checks", "application", "monitor", _FAULT,

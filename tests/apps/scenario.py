@@ -83,6 +83,7 @@ class Scenario:
             self.client.address = self.address
             (group,) = self.site.desk.active_on(self.owner.name)["groups"]
             self.group = group["group"]
+            self.application.once_protected(self.owner)
         self.site.desk.status()
 
     def switch_over(self) -> None:

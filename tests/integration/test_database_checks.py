@@ -19,9 +19,9 @@ from holdfast import checks
 from holdfast.checks import passwords
 from holdfast.config.model import ProcessResource
 from holdfast.console.protect import port_check
-from holdfast.console.protect.draft import Listener
 from holdfast.events.fields import Health
 from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck, TcpCheck
+from holdfast.local.listeners import Listener
 from holdfast.parsing.text import TextError
 from holdfast.structs import replace
 from tests.support.nats import free_ports
@@ -263,9 +263,9 @@ async def test_protect_finds_the_password_as_redis_reads_it(tmp_path, monkeypatc
         listeners = [Listener(check.port, "tcp", HOST)]
         found = SimpleNamespace(listeners=listeners, pids=[process.pid], read=[])
         expected = RedisCheck(host=HOST, port=check.port, password_file=str(file))
-        assert await port_check.choose(found, None) == (expected, [])
+        assert await port_check.choose(found, None) == ([expected], [])
         file.unlink()
-        chosen, (warning,) = await port_check.choose(found, None)
+        (chosen,), (warning,) = await port_check.choose(found, None)
     assert chosen == TcpCheck(host=HOST, port=check.port)
     assert "`password_file`" in warning
 

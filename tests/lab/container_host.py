@@ -22,7 +22,8 @@ root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
 exec systemd-nspawn --directory="$root" --register=no --keep-unit --link-journal=no \
     --resolv-conf=off --timezone=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
-    --system-call-filter="@keyring bpf" --boot -- --unit=multi-user.target --show-status=no
+    --system-call-filter="@keyring bpf fanotify_init fanotify_mark open_by_handle_at" \
+    --boot -- --unit=multi-user.target --show-status=no
 """
 # With a writable /proc/sys/net, nspawn covers the host's own /sys/block with the machine's.
 _BOOT_ROUTING = "export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network" + _BOOT.replace(

@@ -115,7 +115,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
             assert (alpha.does(f"mountpoint {DATA}")[0] == 0) == (side == "volume")
 
         beta.run(OTHER_ID + f"echo >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf")
-        plan = ("gets /var/lib/postgresql/wal", f"beta has files in {DATA}", "raise --size")
+        plan = ("gets /var/lib/postgresql/wal", f"beta has files in {DATA}", "give `--size")
         site.protect(f"{UNIT} --size 40MiB", 1, "pg_hba.conf differs", *plan)
         site.protect(f"{UNIT} --size 900TiB", 1, "are free")
 

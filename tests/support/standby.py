@@ -70,6 +70,9 @@ class Standby:
             async def look():
                 return views
 
+            async def production():
+                return {}
+
             run = Run(self.id, self.state)
             try:
                 yield (
@@ -83,6 +86,7 @@ class Standby:
                         hidden=[self.secrets, self.state.parent],
                         progress=self.steps.append,
                         look=look,
+                        production=production,
                     ),
                 )
             finally:

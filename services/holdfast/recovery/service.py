@@ -52,6 +52,7 @@ from holdfast.wire import (
     SignalSummary,
     Suspend,
 )
+from holdfast.wire.behaviour import Production
 from holdfast.wire.domains import DefineRequest, Offer
 from holdfast.wire.message import Message
 from holdfast.wire.pulses import LEASE_PASSED
@@ -222,7 +223,7 @@ class Recovery:
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
-        requests = Order | Suspend | RehearsalTurn | Question
+        requests = Order | Suspend | RehearsalTurn | Production | Question
         await self._rt.bus.serve(self._subject, requests, self._on_request)
         asked = RehearseRequest | FollowRequest | Offer | DefineRequest
         admin = subjects.recovery_admin(self._rt.place)
@@ -238,6 +239,8 @@ class Recovery:
             return await self._on_order(request)
         if isinstance(request, RehearsalTurn):
             return self._rehearsals.take_turn(request)
+        if isinstance(request, Production):
+            return self._rehearsals.compare_with(request)
         if isinstance(request, Suspend):
             self._maintenance.update(request, monotonic())
             return None

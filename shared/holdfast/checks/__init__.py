@@ -6,10 +6,11 @@ the same by "it answers". A check never raises for what it finds: a refused conn
 
 import math
 
-from holdfast.checks import command, databases, http, tcp
+from holdfast.checks import command, databases, handshake, http, tcp
 from holdfast.checks.command import Setting
 from holdfast.checks.result import CheckResult
 from holdfast.config.model import Check, CommandCheck, HttpCheck, ProcessCheck, Resource, TcpCheck
+from holdfast.kinds.section import HandshakeCheck
 from holdfast.local.environment import clean_environment
 
 __all__ = ["ActiveCheck", "CheckResult", "Setting", "active", "kind", "run"]
@@ -44,6 +45,8 @@ async def run(
     if isinstance(check, databases.DatabaseCheck):
         return await databases.run(check, prepare_within)
     match check:
+        case HandshakeCheck():
+            return await handshake.run(check, prepare_within)
         case TcpCheck():
             return await tcp.run(check, prepare_within)
         case HttpCheck():

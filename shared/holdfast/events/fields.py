@@ -17,6 +17,7 @@ CHECK_PROBES = (
     ProbeName.POSTGRESQL.prefix,
     ProbeName.MYSQL.prefix,
     ProbeName.REDIS.prefix,
+    ProbeName.HANDSHAKE.prefix,
 )
 """How the probe names of a resource's configured checks begin."""
 # Released names of four members.

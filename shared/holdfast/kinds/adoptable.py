@@ -1,6 +1,9 @@
 """Kinds whose resources can run before Holdfast manages them, and after: `managed = false`."""
 
 import os
+import shlex
+from collections.abc import Sequence
+from itertools import accumulate
 from typing import Annotated, Protocol, Self, runtime_checkable
 
 from msgspec import UNSET, Meta, UnsetType
@@ -18,6 +21,9 @@ MEANINGS = {
 MOST_STAYING = 64
 OF_A_GUEST = "a failover would lose "
 """How a finding about a guest's firmware state begins. Unlike a list of files, it has its cure."""
+OF_A_UNIT = "keeps data in "
+"""How a finding about a unit's files begins, which also has its cure."""
+LONGEST_OPTIONS = 400
 Staying = Annotated[
     list[Annotated[str, Meta(pattern="^/", max_length=400)]], Meta(max_length=MOST_STAYING)
 ]
@@ -80,10 +86,22 @@ def may_stay(config: ResourceSection) -> list[str]:
     return [os.path.normpath(path) for path in given] if isinstance(given, list) else []
 
 
+def with_command(files: str, unit: str, folders: Sequence[str]) -> str:
+    """The finding about a unit's files, which lie in these folders."""
+    options = accumulate(f" --data {shlex.quote(folder)}" for folder in folders)
+    fitting = max((one for one in options if len(one) <= LONGEST_OPTIONS), default=" --data FOLDER")
+    return (
+        f"{OF_A_UNIT}{files}, which a move would leave behind: on its owner, run `holdfast protect "
+        f"{shlex.quote(unit)} --move-data{fitting}`, or give --leave if each node may have its own"
+    )
+
+
 def stays_behind(group: str, resource: str, data: str) -> str:
     """The sentence about data that does not follow its group."""
     if data.startswith(OF_A_GUEST):
         return f"{resource} of group {group}: {data}"
+    if data.startswith(OF_A_UNIT):
+        return f"{resource} of group {group} {data}"
     return (
         f"{resource} of group {group} keeps data in {data}, which a move would leave behind: put "
         "it on a volume of the group, or name it in `local_data` if each node may have its own"

@@ -109,6 +109,15 @@ class RedisCheck(TcpCheck, frozen=True, kw_only=True, tag="redis"):
     deadline: Positive = 5.0
 
 
+class HandshakeCheck(TcpCheck, frozen=True, kw_only=True, tag="handshake"):
+    """A server sends its greeting, as in SMTP or FTP, or completes a TLS handshake, or both."""
+
+    tls: bool = False
+    greeting: bool = True
+    interval: Positive = 10.0
+    deadline: Positive = 10.0
+
+
 class HttpCheck(KindSection, frozen=True, kw_only=True, tag="http"):
     """A GET answers with an accepted status, and with the expected content if there is one."""
 
@@ -143,7 +152,14 @@ class CommandCheck(KindSection, frozen=True, kw_only=True, tag="command"):
 
 
 Check = (
-    ProcessCheck | TcpCheck | HttpCheck | CommandCheck | PostgresqlCheck | MysqlCheck | RedisCheck
+    ProcessCheck
+    | TcpCheck
+    | HttpCheck
+    | CommandCheck
+    | PostgresqlCheck
+    | MysqlCheck
+    | RedisCheck
+    | HandshakeCheck
 )
 
 

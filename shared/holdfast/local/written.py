@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import stat
+import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import Literal
 
 from holdfast import clock
-from holdfast.local import mounts, proctable
+from holdfast.local import image, mounts, proctable
 from holdfast.local.mounts import Mount
 
 Nature = Literal["data", "log", "cache"]
@@ -23,7 +24,7 @@ MOST_FOUND = 1000
 _SOFTWARE = ("/boot", "/etc", "/usr/bin", "/usr/include", "/usr/lib", "/usr/share", "/usr/src")
 _NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE))
 _OF_HOLDFAST = re.compile(r"/(var/lib|opt)/holdfast(-\w+)?|.*\.(before-holdfast|holdfast-[\w-]+)")
-_DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
+DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
 _MEMORY = ("tmpfs", "ramfs", "hugetlbfs")
 _CACHE_FOLDERS = frozenset({"cache", ".cache", "__pycache__"})
 _CACHE_NAME = re.compile(r".*\.(pid|lock)|\.\w+_history|\.lesshst|\.viminfo")
@@ -32,6 +33,25 @@ _TEXT_WITH_HOLES = re.compile(rb"[^\x01-\x08]*[^\x00-\x08]{16}\n")
 """A power cut can leave zeros in place of a log's last lines. The next lines follow them."""
 _COMPRESSED = (".gz", ".bz2", ".xz", ".zst")
 _SAMPLE = 4096
+LASTS = 2.0
+"""Seconds for which a new file must exist to count: many are only a step of a write."""
+COMMON = ("/var/lib", "/var/log", "/var/spool", "/var/cache", "/usr/local", "/etc/default")
+"""Folders that hold the files of many programs, as do those directly below the root."""
+_LOGINS = re.compile(r"/var/log/([bw]tmp|lastlog|faillog|tallylog).*|/var/lib/(wtmpdb|lastlog)/.*")
+_LEFT_OVER = re.compile(r".*(~|\.(bak|old|orig|swp|(dpkg|ucf)-\w+|rpm(new|save|orig)))")
+_OF_THE_HOST = re.compile(
+    r"/etc/(holdfast|systemd|ssl|pki|letsencrypt|selinux|alternatives|fonts|ssh/ssh_host_\w+|ld"
+    r"|passwd|group|g?shadow|hosts|hostname|hostid|mailname|machine-id|resolv|resolvconf|[fm]s?tab"
+    r"|gai|host|nsswitch|protocols|services|timezone"
+    r"|localtime|debian_version|os-release|krb5\.keytab|\.pwd)([./-].*)?"
+)
+"""Each host has its own of these, whoever reads them."""
+_OF_MANY = ("default", "sysconfig", "init.d", "pam.d", "security", "ssh", "profile.d")
+_SETTINGS = re.compile(
+    r"/etc/.+|/(opt|srv|usr/local|var/www|var/lib)/(?!holdfast|.*(node_modules|-packages|vendor)/)"
+    r"(.*\.(conf|cnf|cfg|ini|toml|ya?ml|properties|env)|(.*/)?(etc/|[\w-]*(config|settings)\.).+)"
+)
+LONGEST_SETTING = 120
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +79,8 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     *folders, name = PurePosixPath(path).parts
     if _within(path, CACHES) or _CACHE_NAME.fullmatch(name) or _CACHE_FOLDERS & {*folders}:
         return "cache"
+    if _LOGINS.fullmatch(path):
+        return "log"
     if not ({"log", "logs"} & {*folders} and _LOG_NAME.fullmatch(name)):
         return "data"
     if name.endswith(_COMPRESSED):
@@ -68,17 +90,76 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     return "log" if text and (tail or mounts.within(path, LOGS)) else "data"
 
 
-def of_processes(pids: Iterable[int]) -> list[Written]:
+def is_data(path: str) -> bool:
+    """Whether a path of the host is a regular file, and neither a log nor a cache."""
+    real = image.host_root() + path
+    regular = not _within(path, SYSTEM) and os.path.isfile(real) and not os.path.islink(real)
+    return regular and not of_holdfast(path) and nature_of_file(path, real) == "data"
+
+
+def of_holdfast(path: str) -> bool:
+    """Whether a path lies in Holdfast's folders, or in an original that a move has left. Pure."""
+    return bool(_OF_HOLDFAST.match(path))
+
+
+def exists(path: str) -> bool:
+    """Whether the host has that path."""
+    return os.path.lexists(image.host_root() + path)
+
+
+def lasting(files: Collection[str]) -> list[str]:
+    """Those of the files that still exist a moment later. Blocks for that moment."""
+    time.sleep(LASTS if files else 0)
+    return sorted(filter(exists, files))
+
+
+def around(file: str) -> str:
+    """The folder of a file; the file itself where many programs share that folder. Pure."""
+    folder = os.path.dirname(file)
+    return file if folder in COMMON or folder.count("/") < 2 else folder
+
+
+def folder_of(file: str, apart: Sequence[str] = ()) -> str:
+    """What moves with a file: the outermost folder of one owner that holds none of `apart`."""
+    top, root = around(file), image.host_root()
+    with contextlib.suppress(OSError):
+        while top != "/" and not any(mounts.within(one, os.path.dirname(top)) for one in apart):
+            owner = os.stat(root + os.path.dirname(top)).st_uid
+            if not owner or owner != os.stat(root + top).st_uid:
+                break
+            top = os.path.dirname(top)
+    return top
+
+
+def is_left_over(path: str) -> bool:
+    """Whether an editor, a package manager or a move of data has left the file. Pure."""
+    return bool(_LEFT_OVER.fullmatch(path)) or of_holdfast(path)
+
+
+def is_configuration(path: str) -> bool:
+    """Whether nodes should have a file or folder alike if a service reads it. Pure."""
+    plain = len(path) <= LONGEST_SETTING and path.isascii() and path.isprintable()
+    named = plain and path == os.path.normpath(path) and _SETTINGS.fullmatch(path)
+    return bool(named) and not _OF_THE_HOST.fullmatch(path)
+
+
+def configuration_around(file: str) -> str:
+    """The program's whole folder in /etc, where links often decide what is read. Pure."""
+    _, top, name, *_ = file.split("/")
+    return f"/etc/{name}" if top == "etc" and name not in _OF_MANY else file
+
+
+def of_processes(pids: Iterable[int], skip: Sequence[str] = ()) -> list[Written]:
     """The files that processes have open or mapped for writing. Raises PermissionError.
 
-    A network file system, which may hang, is not touched.
+    A network file system, which may hang, is not touched. Nor are the folders `skip`.
     """
     found, ours = dict[tuple[str, str], Written | None](), mounts.read()
     for process in (Path(f"/proc/{pid}") for pid in pids):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             namespace, theirs = os.readlink(process / "ns/mnt"), _table(process)
             for link, inside in _writable(process):
-                if (namespace, inside) not in found:
+                if (namespace, inside) not in found and not _within(inside, skip):
                     found[namespace, inside] = _written(link, inside, theirs, ours)
     return sorted(set(filter(None, found.values())), key=lambda one: one.path)
 
@@ -131,7 +212,7 @@ def walk(
 
     `enter` says which folders are listed. Links are not followed.
     """
-    foreign = {one.point for one in mounts.read() if one.type not in _DISKS}
+    foreign = {one.point for one in mounts.read() if one.type not in DISKS}
     waiting = deque([top])
     while waiting:
         with contextlib.suppress(OSError), os.scandir(waiting.popleft()) as entries:

@@ -12,12 +12,16 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import BootId, GroupName, Name, Reason
+from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.message import Message
 
 PACKAGE, LINK = "the package ", "the link "
 """How the names of these two kinds of setting begin. The name of a file is its path."""
 OF_DOMAIN, ELEMENT = " of the domain ", "<"
 """Joins a guest's setting and its domain's name; and how the name of a part of its XML begins."""
+READ = "the file "
+"""How the name of a file begins that is compared only because a service was seen to read it."""
+MOST_READ = 48
 MOST_ACCEPTED = 1500
 SETTINGS_BYTES = 40_000
 """With MOST_ACCEPTED, a `Described` fits into one message."""
@@ -61,6 +65,10 @@ class Describe(Message, frozen=True, kw_only=True, tag="describe"):
 
     group: GroupName
     boot: BootId
+    read: Annotated[list[str], Meta(max_length=MOST_READ)] = []
+    """The configuration that the group was seen to read on any node."""
+    behaviour: bool = False
+    """Asks the owner for `Described.behaviour` instead of its settings."""
 
 
 class Described(Message, frozen=True, kw_only=True, tag="described"):
@@ -68,6 +76,9 @@ class Described(Message, frozen=True, kw_only=True, tag="described"):
 
     resources: dict[Name, Settings] = {}
     accepted: Accepted = []
+    read: list[str] | None = None
+    """The configuration that the group was seen to read here. None from an earlier version."""
+    behaviour: dict[Name, Behaviour] = {}
 
 
 class Compared(Message, frozen=True, kw_only=True, tag="compared"):

@@ -58,10 +58,12 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     incident: EventId | None = None
     passed_at: float | None = None
     running: bool = False
+    compares: bool = False
+    """The one that runs waits for a `Production`."""
     every: Seconds = 0.0
     """The group's `rehearse_every`; 0: it has no schedule."""
     overdue: Annotated[str, Meta(max_length=200)] = ""
-    """Why the schedule has given neither a pass nor a failure for long."""
+    """Why the schedule has long given neither a pass nor a failure, or a pass is not repeatable."""
 
 
 class RehearseRequest(Change, frozen=True, kw_only=True, tag="rehearse"):

@@ -80,6 +80,8 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
     """Why the node could not run the proposal's `needs`."""
     places: dict[str, str] | None = None
     """Equal values for paths that lead to the same folder. None from a version before 0.4.0."""
+    observes: bool = False
+    """The version is 0.9.0 or later."""
 
 
 class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):

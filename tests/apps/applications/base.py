@@ -62,6 +62,9 @@ class Application(ABC):
         """What the application needs beside its hosts, from before `configure` on."""
         yield
 
+    def once_protected(self, owner) -> None:  # noqa: B027
+        """What an administrator changes later."""
+
     @abstractmethod
     def write(self, address: str, number: int) -> None:
         """Returns if the application has promised to keep the write. Raises NoAnswer, OSError."""

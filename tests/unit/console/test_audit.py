@@ -46,7 +46,7 @@ def test_the_tree_at_full_width_shows_cause_branches_and_evidence() -> None:
         lines[0] == "Cause: host_lost on alpha: the host does not answer: its pulses have stopped"
     )
     assert lines[1] == f"Incident {_decision(1).correlationid}"
-    assert lines[3] == "ledger runs, verified, on beta; the failover took 2.12 s"
+    assert lines[3] == "ledger runs on beta; the failover took 2.12 s"
     tree = [line[8:] for line in lines if line.startswith(("+", "-"))]
     assert tree[0].startswith("beta/decider     ● node/alpha is unknown")
     assert tree[1] == "beta/decider     ↓ alpha is suspected: silent for 1.52 s"

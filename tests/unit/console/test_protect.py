@@ -42,7 +42,7 @@ DRAFT = Draft(
     nodes=["beta", "alpha"],
     found=FOUND,
     address=AddressResource(address="10.0.0.11/24"),
-    check=TcpCheck(host="10.0.0.11", port=5432),
+    checks={FOUND.title: [TcpCheck(host="10.0.0.11", port=5432)]},
 )
 NFS, DISK = "nfs4 filer:/db", "ext4 /dev/sda1"
 
@@ -56,13 +56,14 @@ def test_the_file_keeps_its_comments_and_order(file):
     new = appended(file, DRAFT.section())
     assert new.text.startswith(FILE)
     address, service = new.cluster.groups["db"].resources.values()
-    assert (address, service.stop_timeout, service.checks) == (DRAFT.address, 90, [DRAFT.check])
+    assert (address, service.stop_timeout) == (DRAFT.address, 90)
+    assert service.checks == DRAFT.checks[FOUND.title]
     assert without(new.text, "db").rstrip() == FILE.rstrip()
 
 
 def test_a_path_stays_text_and_a_name_hides_no_address():
     service = ContainerResource(compose='/srv/"a"\\\n[b]/ü.yaml', project="address")
-    draft = replace(DRAFT, check=None, found=replace(FOUND, name="address", service=service))
+    draft = replace(DRAFT, checks={}, found=replace(FOUND, name="address", service=service))
     resources = appended(FILE, draft.section()).cluster.groups["db"].resources
     assert list(resources.values()) == [DRAFT.address, service]
 
@@ -125,7 +126,10 @@ def test_an_address_of_one_node_is_neither_checked_nor_taken_for_all():
     checks = local_checks([*own, Listener(53, "udp", "::"), Listener(443, "tcp", "::")])
     assert [(one.host, one.port) for one in checks] == [("::1", 443), ("127.0.0.1", 81)]
     draft = replace(DRAFT, found=replace(FOUND, listeners=own))
-    assert "would not answer" in next(preflight.of_address(draft, CLUSTER))
+    assert not list(preflight.of_address(draft, CLUSTER)), "a unit may take the new address"
+    for fixed in ({"contained": True}, {"listeners": [Listener(80, "tcp", "::1")]}):
+        certain = replace(draft, found=replace(draft.found, **fixed))
+        assert "would not answer" in next(preflight.of_address(certain, CLUSTER))
 
 
 def test_an_own_address_matters_only_where_the_port_is_not_on_all_addresses_too():

@@ -58,8 +58,8 @@ def test_a_binary_log_beside_the_logs_needs_a_decision(disk):
     plan = account([f"{disk}/db"], [])
     assert plan.staying == [f"{disk}/log/web: logs"]
     (question,) = plan.undecided
-    assert f"--data {disk}/log/db," in question
-    assert question.endswith(f"--leave {disk}/log/db")
+    assert f"`--data {disk}/log/db`" in question
+    assert question.endswith(f"`--leave {disk}/log/db`")
     assert not account([f"{disk}/db", f"{disk}/log/db"], []).undecided
     left = account([f"{disk}/db"], [f"{disk}/log/db"])
     assert (left.undecided, left.staying[0]) == ([], f"{disk}/log/db, as you asked")

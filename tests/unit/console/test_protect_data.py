@@ -161,7 +161,7 @@ def test_local_data_is_accepted_in_the_file(given):
 
 
 def test_further_units_start_before_the_service_and_timers_after_it():
-    php = replace(FOUND, name="folders", service=SystemdResource(unit="php"))
+    php = replace(FOUND, title="php.service", name="folders", service=SystemdResource(unit="php"))
     timer = replace(FOUND, title="a.timer", name="a.timer", service=SystemdResource(unit="a.timer"))
     draft = replace(MOVED, found=replace(FOUND, companions=[timer, php]))
     step = appended(BASE.text, draft.section(alone=True, managed=False))

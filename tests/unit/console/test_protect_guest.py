@@ -68,7 +68,6 @@ DRAFT = Draft(
     nodes=["beta", "alpha"],
     found=replace(FOUND, name="erp", service=VmResource(domain="erp")),
     address=None,
-    check=None,
 )
 FIT = Surveyed(guest=GuestFit(), details=Details(free=100 * GIB, has_folder=True), storage=SHARE)
 
@@ -254,3 +253,8 @@ def test_the_cure_for_apparmor_names_a_file_that_is_included_and_works(included,
     assert f">>{tmp_path / included}" in commands
     subprocess.run(["sh", "-ec", commands], check=True)
     assert not apparmor.without_rule(tmp_path, "uuid")
+
+
+def test_a_guest_whose_disks_stay_is_warned_of_selinux():
+    plan = planned(guest(selinux=True), move=False)
+    assert any("SELinux" in one for one in plans.warnings(plan, {"alpha": FIT, "beta": FIT}))

@@ -44,7 +44,7 @@ HOST = {
     "etc/cron.d/script.dpkg-old": "0 3 * * * dba dump",
     "usr/local/bin/nightly": "#!/bin/sh\nsystemctl reload db.service",
     "etc/cron.daily/comment": "#!/bin/sh\n# not for db\ntrue",
-    "etc/cron.daily/packaged": "#!/bin/sh\ntrue",
+    "etc/cron.daily/packaged": "#!/bin/sh\nsystemctl reload db",
     "etc/cron.daily/switched-off": "systemctl reload db",
     "var/spool/cron/crontabs/dba": "MAILTO=dba\n*/5 * * * * vacuum",
     "var/spool/cron/crontabs/root": "*/5 * * * * true",
@@ -61,5 +61,4 @@ def test_jobs_are_named_with_their_reason_and_without_their_command(tmp_path):
         "the cron job in line 2 of /etc/crontab names /var/lib/data",
         "the cron job in line 1 of /etc/cron.d/script names db.service",
         "the cron job in line 2 of /var/spool/cron/crontabs/dba runs as dba",
-        "the cron job /etc/cron.daily/packaged comes from the service's package",
     ]

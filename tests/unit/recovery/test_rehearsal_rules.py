@@ -112,7 +112,7 @@ def test_attempts_without_a_result_grow_rare(results):
 
 
 def test_a_schedule_that_gets_no_result_for_a_day_is_overdue_until_it_does():
-    history = after(CANNOT, history=rules.tried(after(PASSED), NOW))
+    history = after(CANNOT, history=rules.tried(History(), NOW))
     assert not history.last.overdue
     history = after(CANNOT, history=rules.tried(history, NOW + DAY), at=NOW + DAY)
     assert rules.standing(history, WEEK, running=False).overdue == "no memory"
@@ -121,9 +121,19 @@ def test_a_schedule_that_gets_no_result_for_a_day_is_overdue_until_it_does():
     assert not rules.really_ran(history).last.overdue
 
 
+def test_a_pass_that_cannot_be_repeated_is_reported_at_once_and_tried_again():
+    history = after(PASSED, CANNOT, INTERRUPTED)
+    assert rules.standing(history, 0.0, running=False).overdue == rules.NO_LONGER + "no memory"
+    assert rules.is_due(history, WEEK, NOW + 1, UP)
+    assert not after(PASSED, history=history).last.overdue
+    never_begun = rules.finished(after(PASSED), CANNOT, WEEK, NOW)
+    assert not never_begun.last.overdue
+
+
 @pytest.mark.parametrize("result", [PASSED, FAILED])
 def test_only_a_pass_or_a_failure_replaces_a_pass_or_a_failure(result):
-    assert after(CANNOT, result, CANNOT, INTERRUPTED) == after(result)
+    last = after(CANNOT, result, CANNOT, INTERRUPTED).last
+    assert replace(last, overdue="") == after(result).last
     assert after(CANNOT, INTERRUPTED).last.outcome == "cannot"
     assert rules.standing(after(INTERRUPTED), 0.0, running=False) is None
 

@@ -24,7 +24,7 @@ def test_sentences_name_what_matters() -> None:
         "Decided to fail over ledger from alpha to beta (epoch 2)",
         "alpha is suspected: silent for 1.52 s",
         "fence_ipmilan after 180 ms: alpha is off (chassis power is off)",
-        "ledger runs, verified, on beta; the failover took 2.12 s",
+        "ledger runs on beta; the failover took 2.12 s",
         "pager could not be notified in 5 attempts: connection refused",
     ):
         assert expected in said

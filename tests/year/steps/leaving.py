@@ -1,5 +1,6 @@
 """A service leaves the cluster, and is protected again."""
 
+import re
 import tomllib
 from dataclasses import replace
 
@@ -22,6 +23,24 @@ def _after(model: Model, group: str) -> Model:
     if group != "database":
         return model.configured()
     return model.configured(size=MOVED_SIZE) if model.moved else model
+
+
+@step(0, after=lambda model: model.configured())
+def add_folder(site: Site) -> None:
+    """After `move_database`: a new tablespace is reported, and the printed command moves it."""
+    alpha, there = site.machines["alpha"], f"ssh root@{site.machines['alpha'].address()}"
+    folder = alpha.run("mktemp -d /srv/spaceXXXX").strip()
+    name = folder.rpartition("/")[2]
+    alpha.run(
+        f"chown postgres {folder}; cd /; runuser -u postgres -- psql"
+        f" -c \"create tablespace {name} location '{folder}'\""
+        f" -c 'create table {name} tablespace {name} as select 1' -c checkpoint"
+    )
+    said = site.desk.run("holdfast try database --json")
+    site.disturbs(groups=["database"])
+    site.desk.run(f"{there} {re.search('`(holdfast protect .*?)`', said)[1]} --yes")
+    alpha.run(f"mountpoint {folder}")
+    site.reread()
 
 
 @step(2, _groups, _after)
@@ -52,6 +71,7 @@ def unprotect(site: Site, group: str) -> None:
         assert runs_there_alone(), f"{unit} does not run after the reboot of {node}"
     if group == "database":
         protect_database(site, host)
+        add_folder(site)
         return
     flags = f"--address {ADDRESSES[group]}/24 --nodes {','.join(nodes)} --local-data --yes"
     site.desk.run(f"{there} protect {unit} {flags}")

@@ -1,6 +1,5 @@
 """`holdfast protect`: finds the named service, shows its group, and takes it over."""
 
-import asyncio
 import os
 import sys
 from dataclasses import dataclass, replace
@@ -9,28 +8,21 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from holdfast.bus.bus import Bus
 from holdfast.client.arguments import Reason, Timeout
-from holdfast.client.configurations import Revision
-from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.client.terminal import Console, confirmed
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
 from holdfast.console.config import verified
-from holdfast.console.protect import data_plan, preflight, rehearsal
-from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
+from holdfast.console.protect.data_move import LONGEST_MOVE
 from holdfast.console.protect.data_plan import MoveOptions
-from holdfast.console.protect.draft import Draft, Found, as_name
-from holdfast.console.protect.guest import proposal as guests
+from holdfast.console.protect.draft import Found, as_name
 from holdfast.console.protect.guest.disks import Side
 from holdfast.console.protect.guest.finding import find_guest
-from holdfast.console.protect.guest.steps import GuestMove
 from holdfast.console.protect.guest.switching import Switch
-from holdfast.console.protect.plan_text import show
-from holdfast.console.protect.proposal import GroupOptions, propose, survey
-from holdfast.console.protect.takeover import Takeover
+from holdfast.console.protect.proposal import GroupOptions
+from holdfast.console.protect.running import Run
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import ActionFailed, Unable
-from holdfast.kinds.folders.task import KEPT, printable
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local.paths import COPIES
 from holdfast.parsing.sizes import EXAMPLES, in_bytes
@@ -72,7 +64,8 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
             "; ".join(["nothing of that name is found running on this host", *sorted(unknown)]),
             place=name,
             cure="run this as root on the node where it runs, with the name that `systemctl`, "
-            "`docker ps`, `docker compose ls` or `virsh list` shows",
+            "`docker ps`, `docker compose ls` or `virsh list` shows; start it first if it waits "
+            "for its socket",
         )
     return found[0]
 
@@ -87,7 +80,8 @@ async def find_whole(service: str, which: "Selection") -> Found:
         cure = "name the service that it belongs to, and give the timer with --with"
         raise HoldfastError("it is not a service", place=found.title, cure=cure)
     more = {(one := await find(unit, "unit", engine)).title: one for unit in which.units}
-    more.pop(found.title, None)
+    for title in (found.title, *(getattr(found.service, "triggers", None) or ())):
+        more.pop(title, None)
     found = replace(found, companions=list(more.values()))
     if more and any(one.contained for one in found.members):
         cure = "write the group with `holdfast config edit`"
@@ -115,6 +109,8 @@ class Selection:
     """A path that does not move: each node has its own. May be given several times."""
     local_data: bool = False
     """Accept that data on a local disk does not move: each node has its own."""
+    any_host_name: bool = False
+    """The service finds its data under any host name, although files are named after this host."""
 
     def left(self) -> list[str]:
         """The paths of --leave, absolute."""
@@ -155,7 +151,8 @@ class Moving:
             raise HoldfastError("nothing, or too long", place="--max-downtime", cure=cure)
         for path in self.data:
             if not path.is_dir():
-                raise HoldfastError("not a folder", place=f"--data {path}", cure="name a folder")
+                cure = "name a folder; a single file can only stay, with --leave"
+                raise HoldfastError("not a folder", place=f"--data {path}", cure=cure)
         return MoveOptions(
             more=[str(path.absolute()) for path in self.data],
             size=self.size,
@@ -177,6 +174,7 @@ async def protect(
     selection: Selection = WHOLE,
     moving: Moving = STAYING,
     dry_run: bool = False,
+    verbose: bool = False,
     yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
     reason: Reason = "",
     timeout: Timeout = 30.0,
@@ -187,8 +185,9 @@ async def protect(
     It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
     group. Only --move-data restarts a service, and nothing restarts a guest. If the command is
     interrupted, run it again. For a protected guest, it copies the definition to the other nodes.
-    At the end each standby rehearses the group; a failure is only a warning.
-    Exit code 0: it is protected; 1: refused; 2: an error.
+    For a protected service, --data and --leave add paths. At the end each standby rehearses the
+    group; a failure is a part of the result, and does not change the exit code.
+    Exit code 0: it is protected; 1: refused, or data would be left behind; 2: an error.
 
     Parameters
     ----------
@@ -202,6 +201,8 @@ async def protect(
         The nodes that may run it, with commas: default all. This one comes first.
     dry_run
         Show the group, and change nothing.
+    verbose
+        Also show the group's keys, each configuration, and the steps of the rehearsal.
     yes
         Do not ask.
     reason
@@ -214,82 +215,30 @@ async def protect(
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
     console = Console(highlight=False, markup=False, soft_wrap=True)
+    details = console if verbose else Console(quiet=True, markup=False)
     where = which.find()
     found = await find_whole(service, selection)
     _check_options(found, address, selection, moving)
     bus = await where.connect()
     try:
         now = await verified.fetch(bus, where)
-        run = _Run(bus, where, console, now, dry_run, yes, reason, timeout)
-        take = run.guest if isinstance(found.service, VmResource) else run.service
-        return await take(found, options, moving)
+        run = Run(
+            bus=bus,
+            where=where,
+            console=console,
+            details=details,
+            now=now,
+            dry_run=dry_run,
+            yes=yes,
+            reason=reason,
+            timeout=timeout,
+            max_downtime=moving.max_downtime,
+        )
+        if isinstance(found.service, VmResource):
+            return await run.guest(found, options, Switch(found.name, moving.newer))
+        return await run.service(found, options)
     finally:
         await bus.close()
-
-
-@dataclass(frozen=True)
-class _Run:
-    """One use of the command. `guest` and `service` return its exit code."""
-
-    bus: Bus
-    where: Target
-    console: Console
-    now: Revision
-    dry_run: bool
-    yes: bool
-    reason: str
-    timeout: float
-
-    async def guest(self, found: Found, options: GroupOptions, moving: Moving) -> int:
-        switch = Switch(found.name, moving.newer)
-        planned = await guests.propose(self.bus, self.now, found, options, switch)
-        guests.show(self.console, planned)
-        if (code := await self._declined(planned.problems)) is not None:
-            return code
-        plan, takeover = planned.plan, self._takeover(planned.plan.draft, planned.base)
-        move = GuestMove(takeover, plan, switch, self.timeout)
-        if plan.stage == "protected":
-            await move.redefine()
-            return 0
-        await move.run()
-        paths = [plan.guest.layers[target][0] for target in plan.destinations]
-        await _conclude(takeover, [one if one.startswith("/dev/") else one + KEPT for one in paths])
-        return 0
-
-    async def service(self, found: Found, options: GroupOptions, moving: Moving) -> int:
-        cluster = self.now.cluster()
-        has = preflight.group_with(cluster, found.service)
-        if has and preflight.whole(cluster.groups[has]):
-            self.console.print(f"{found.title} is in the group {has} already: nothing is changed")
-            if options.move and not data_plan.begun_data(cluster, has):
-                self.console.print(f"to move its data, run `holdfast unprotect {has}` first")
-                return 1
-            return 0
-        proposed = await propose(self.bus, self.now, found, options)
-        show(self.console, proposed)
-        if (code := await self._declined(proposed.problems)) is not None:
-            return code
-        draft, takeover = proposed.draft, self._takeover(proposed.draft, proposed.base)
-        if draft.data and proposed.volume:
-            task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
-            move = DataMove(takeover, task, timeout=self.timeout, limit=moving.max_downtime)
-            await move.run(copy)
-        else:
-            await takeover.run(self.timeout)
-        paths = draft.data.folders.paths if draft.data else []
-        await _conclude(takeover, [path + KEPT for path in paths])
-        return 0
-
-    async def _declined(self, problems: list[str]) -> int | None:
-        if problems or self.dry_run:
-            self.console.print("nothing is changed")
-            return 1 if problems else 0
-        agreed = self.yes or await asyncio.to_thread(confirmed, self.console, "Protect it?")
-        return None if agreed else 1
-
-    def _takeover(self, draft: Draft, base: bytes) -> Takeover:
-        bus, where, console, now = self.bus, self.where, self.console, self.now
-        return Takeover(bus, where, console, draft=draft, base=base, now=now, reason=self.reason)
 
 
 def _options(
@@ -312,6 +261,7 @@ def _options(
         local_data=selection.local_data,
         move=move,
         leave=selection.left(),
+        any_host_name=selection.any_host_name,
     )
 
 
@@ -327,6 +277,7 @@ def _check_options(found: Found, address: str | None, selection: Selection, movi
             "--with": selection.units,
             "--leave": selection.leave,
             "--local-data": selection.local_data,
+            "--any-host-name": selection.any_host_name,
             "--data": moving.data,
             "--size": moving.size,
             "--filesystem": moving.filesystem != STAYING.filesystem,
@@ -334,21 +285,3 @@ def _check_options(found: Found, address: str | None, selection: Selection, movi
         }
     for option in filter(given.get, given):
         raise HoldfastError(f"it is only for {what}", place=option, cure="leave it out")
-
-
-async def _conclude(takeover: Takeover, originals: list[str]) -> None:
-    """Say only what the nodes confirm."""
-    bus, console, draft = takeover.bus, takeover.console, takeover.draft
-    home, *others = draft.nodes
-    answers = await survey(bus, draft.found, None, draft.nodes)
-    untouched = not draft.data and preflight.home(draft.found, answers) == home
-    same = " and was not restarted" if untouched else ""
-    console.print(f"{draft.found.title} is protected{same}", style="green")
-    for node in others:
-        if answers[node].running:
-            console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
-    for path in originals:
-        console.print(printable(f"the original is kept on {home} until you remove it: {path}"))
-    if others and await rehearsal.rehearse(takeover):
-        console.print(f"to see it move: holdfast switchover {draft.group}")
-    console.print(f"to take it out of the cluster again: holdfast unprotect {draft.group}")

@@ -26,14 +26,20 @@ TAKEN_WITHIN = 15.0
 
 
 async def send(
-    bus: Bus, where: Target, new: New, now: configurations.Revision, reason: str, console: Console
+    bus: Bus,
+    where: Target,
+    new: New,
+    now: configurations.Revision,
+    reason: str,
+    console: Console,
+    details: Console | None = None,
 ) -> bool:
     """Sign it, give it to the leader, and wait until every living place has it.
 
     A file in use that nobody applied is stored first, so that a rollback finds it; but only if
-    it is verified.
+    it is verified. `details` gets the lines about a success instead of `console`.
     """
-    began = monotonic()
+    began, details = monotonic(), details or console
 
     def signed(text: bytes, number: int, why: str) -> Configuration:
         return sign(
@@ -65,7 +71,7 @@ async def send(
     if not new.in_file:
         copies.follow(where.secrets, now.text, new.text)
     number = reply.number
-    console.print(Text(f"configuration {number} is stored; incident {reply.incident}", "dim"))
+    details.print(Text(f"configuration {number} is stored; incident {reply.incident}", "dim"))
 
     def taken(status: StatusReply) -> bool:
         return status.configuration >= number and not _late(status, number)
@@ -74,7 +80,7 @@ async def send(
     if status is not None:
         names = ", ".join(one.node for one in status.nodes if one.state == "alive")
         took = monotonic() - began
-        console.print(Text(f"in use on {names} after {took:.1f} s", "green"))
+        details.print(Text(f"in use on {names} after {took:.1f} s", "green"))
         if away := [one.node for one in status.nodes if one.state != "alive"]:
             console.print(f"{', '.join(away)} will get it after returning")
         return True

@@ -18,8 +18,11 @@ SINCE = {
     "state_volume": "0.7.0",
     "managed": "0.7.0",
     "migration_port": "0.7.0",
+    "triggers": "0.9.0",
+    "host_name": "0.9.0",
+    "handshake": "0.9.0",
 }
-"""By key of `[cluster]`, a group or a `vm`: the first version that knows it."""
+"""By key, or by kind of check: the first version that knows it."""
 
 
 def first_used(old: ClusterFile, new: ClusterFile) -> list[str]:
@@ -47,4 +50,8 @@ def _used(cluster: ClusterFile) -> list[str]:
     guests = (r for one in groups for r in one.resources.values() if isinstance(r, VmResource))
     tables = [cluster.cluster, *groups, *guests]
     unset = msgspec.UNSET
-    return [key for key in SINCE if any(getattr(one, key, unset) is not unset for one in tables)]
+    used = {key for key in SINCE for one in tables if getattr(one, key, unset) is not unset}
+    for resource in (r for one in groups for r in one.resources.values()):
+        used |= {key for key in ("triggers", "host_name") if getattr(resource, key, None)}
+        used |= {str(check.__struct_config__.tag) for check in resource.checks}
+    return [key for key in SINCE if key in used]

@@ -16,7 +16,7 @@ _FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
 _VOLUMES_APT, _VOLUMES_DNF = packages(_FOR_VOLUMES)
 APT = {
     "python": ["python3-venv"],
-    "volumes": [*_VOLUMES_APT, "nbd-client"],  # RHEL has that program only in EPEL
+    "volumes": [*_VOLUMES_APT, "libnss-wrapper", "nbd-client"],  # RHEL has nbd only in EPEL
     "fencing": ["fence-agents", "ipmitool", "snmp"],
 }
 DNF = {

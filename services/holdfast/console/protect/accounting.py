@@ -5,19 +5,23 @@ import contextlib
 import grp
 import os
 import pwd
+import shlex
 import time
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 
 import psutil
 
-from holdfast.console.protect import named_paths, processes, questions
+from holdfast.config.model import Group
+from holdfast.console.protect import idle_data, named_paths, processes, questions
 from holdfast.console.protect.draft import Extra, Found, Owners
 from holdfast.console.protect.jobs import jobs_of
 from holdfast.console.protect.processes import below, outermost
+from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.folders.inspecting import unmovable
 from holdfast.kinds.setup import files_of, setup_of
+from holdfast.kinds.systemd import family, packages
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import written
 
@@ -46,13 +50,35 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
         return replace(found, named=paths, written=[p for p in found.written if p not in leave])
     setups = [await setup_of(one.service) for one in found.members]
     files = [file for setup in setups for file in files_of(setup)]
-    return await asyncio.to_thread(_of_units, found, files, leave)
+    whole = await asyncio.to_thread(_of_units, found, files, leave)
+    pids = [pid for one in found.members for pid in one.pids]
+    idle, extras = list[str](), whole.extras
+    for unit, setup in zip(found.members, setups, strict=True):
+        if not unit.pids:
+            continue
+        alone = not any(_neighbours(processes.accounts(unit.pids), pids))
+        named = named_paths.in_files(files_of(setup))
+        idle += await asyncio.to_thread(idle_data.of_unit, unit, named, setup.packages, alone=alone)
+        logins = any("/pam.d/" in one for one in await packages.contents(setup.packages))
+        if logins and processes.have_root(unit.pids):
+            extras = [*extras, *idle_data.of_people()]
+    return replace(whole, idle=idle, extras=extras)
+
+
+async def pids_of(group: Group, found: Found) -> list[int]:
+    """The processes of a protected service and of its group's other units. Raises HoldfastError."""
+    units = [one.name for one in group.resources.values() if isinstance(one, SystemdResource)]
+    try:
+        cgroups = [one for unit in units for one in await family.of_daemons(unit)]
+    except ActionFailed as error:
+        raise HoldfastError(str(error), place=found.title, cure="correct that first") from error
+    return [*found.pids, *(pid for one in cgroups for pid in one.pids())]
 
 
 async def jobs(found: Found, folders: Sequence[str]) -> list[str]:
     """A sentence for each timer and cron job of the service that would not follow its group."""
-    sections = (one.service for one in found.members)
-    units = [one.name for one in sections if isinstance(one, SystemdResource)]
+    sections = [one.service for one in found.members if isinstance(one.service, SystemdResource)]
+    units = [name for one in sections for name in (one.name, *(one.triggers or ()))]
     try:
         phrases = await jobs_of(
             units, list(owners(found, [], []).users), [*found.written, *folders]
@@ -80,14 +106,14 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
         scan = written.recently([0], processes.started(pids), [*kept, *left], only=own)
     if not scan.complete:
         notes.append("not every disk was searched for its files: add --data for what is missing")
-    recent = [Extra(_own_top(one.path, uids), one.nature, one.path) for one in scan.files]
+    recent = [Extra(written.folder_of(one.path), one.nature, one.path) for one in scan.files]
     return replace(
         found,
         written=kept,
         extras=[*(extra for one in found.members for extra in one.extras), *recent],
         named=[*data, *named],
         uids=uids,
-        notes=[*notes, *_neighbours(uids, pids)],
+        notes=[*notes, *_partners(uids, pids)],
     )
 
 
@@ -105,25 +131,26 @@ def _is_own_folder(path: str, uids: Set[int]) -> bool:
     return False
 
 
-def _own_top(file: str, uids: frozenset[int]) -> str:
-    """The outermost folder around a file that belongs to the service."""
-    top = processes.around(file)
-    with contextlib.suppress(OSError):
-        while top != "/" and os.stat(os.path.dirname(top)).st_uid in uids:
-            top = os.path.dirname(top)
-    return top
-
-
-def _neighbours(uids: frozenset[int], own: Sequence[int]) -> Iterator[str]:
-    """Other units that run as the service's users, as php-fpm does beside nginx."""
-    units = dict[str, int]()
+def _neighbours(uids: Set[int], own: Sequence[int]) -> Iterator[tuple[str, psutil.Process]]:
+    """The processes of other units that run as the service's users."""
+    known = {"", *map(processes.service_of, own)}
     for process in psutil.process_iter(["uids"]) if uids else ():
-        if (ids := process.info["uids"]) and ids.real in uids:
-            units[processes.service_of(process.pid)] = ids.real
-    for unit in sorted(units.keys() - {"", *map(processes.service_of, own)}):
-        with contextlib.suppress(KeyError):
-            user = pwd.getpwuid(units[unit]).pw_name
-            yield f"{unit} also runs as {user}: if it belongs to the service, add --with {unit}"
+        ids = process.info["uids"]
+        if ids and ids.real in uids and (unit := processes.service_of(process.pid)) not in known:
+            yield unit, process
+
+
+def _partners(uids: Set[int], own: Sequence[int]) -> list[str]:
+    """A sentence for each of those units that takes requests, as php-fpm does beside nginx."""
+    found = dict[str, str]()
+    for unit, process in _neighbours(uids, own):
+        with contextlib.suppress(psutil.Error):
+            if unit not in found and any(one.laddr for one in process.net_connections("all")):
+                found[unit] = process.username()
+    return [
+        f"{unit} also runs as {user}: if it belongs to the service, add --with {unit}"
+        for unit, user in sorted(found.items())
+    ]
 
 
 def owners(found: Found, uids: Iterable[int], gids: Iterable[int]) -> Owners:
@@ -166,9 +193,11 @@ def account(found: Found, following: Sequence[str], leave: Sequence[str]) -> Acc
         if extra.nature != "data":
             staying.setdefault(place, f"{place}: {_NATURES[extra.nature]}")
             continue
-        cure = "put it on a volume" if extra.container else f"move it with --data {extra.path}"
+        path = shlex.quote(extra.path)
+        movable = not extra.container and extra.path != extra.file
+        cure = f"move it with `--data {path}`" if movable else "put it on a volume"
         undecided[place] = (
             f"{place} would stay on this node, and {extra.file} is no log or cache: {cure}, or "
-            f"accept that with --leave {extra.path}"
+            f"accept that with `--leave {path}`"
         )
     return Account(staying=sorted(staying.values()), undecided=sorted(undecided.values()))

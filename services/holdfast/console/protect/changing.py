@@ -38,7 +38,10 @@ class GroupChange:
         now: configurations.Revision,
         command: str,
         reason: str,
+        details: Console | None = None,
     ) -> None:
+        self.details = details or console
+        """For the lines that need no attention."""
         self.bus, self.where, self.console, self.group = bus, where, console, group
         self._command, self._reason = command, reason
         self._ours = {now.digest}
@@ -54,7 +57,7 @@ class GroupChange:
                 if attempt:
                     raise self.failed("the configuration is not seen in use on every node")
                 return
-            if await send(self.bus, self.where, new, now, why[:200], self.console):
+            if await send(self.bus, self.where, new, now, why[:200], self.console, self.details):
                 return
             await asyncio.sleep(ASK_AGAIN)
         raise self.failed("the configuration is refused")

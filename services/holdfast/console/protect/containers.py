@@ -10,14 +10,15 @@ import stat
 import psutil
 
 from holdfast.console.protect import processes
-from holdfast.console.protect.draft import Extra, Found, Listener
+from holdfast.console.protect.draft import Extra, Found
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
 from holdfast.kinds.container.engine import SOCKETS, Engine, find
 from holdfast.kinds.container.models import PROJECT, Container
 from holdfast.kinds.container.section import ContainerResource
-from holdfast.local.written import SYSTEM, nature_of_file
+from holdfast.local.listeners import Listener
+from holdfast.local.written import SYSTEM, around, nature_of_file
 from holdfast.structs import replace
 
 FILES, FOLDER = f"{PROJECT}.config_files", f"{PROJECT}.working_dir"
@@ -157,7 +158,7 @@ def _unmounted(one: Container, changed: list[str]) -> list[Extra]:
             if not known and stat.S_ISREG(os.lstat(seen).st_mode):
                 files[path] = nature_of_file(path, seen)
     return [
-        Extra(processes.around(path), nature, path, one.called)
+        Extra(around(path), nature, path, one.called)
         for path, nature in files.items()
         if not processes.below(path, mounted)
     ]

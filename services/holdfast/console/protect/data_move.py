@@ -75,7 +75,7 @@ class DataMove:
             problem = f"the service would be stopped for about {roughly(expected)}"
             cure = f"choose a quieter hour or raise --max-downtime, and {AGAIN}"
             raise HoldfastError(problem, place=self._draft.found.title, cure=cure)
-        self._console.print(f"expected downtime, by the last pass: {roughly(expected)}")
+        self._takeover.details.print(f"expected downtime, by the last pass: {roughly(expected)}")
 
     async def _switch(self) -> None:
         runs, problem = await self._mover.restart("volume", self._limit)

@@ -1,7 +1,9 @@
 """The plan of `--move-data`: the volume, the downtime, and what speaks against the move. Pure."""
 
+import os
 import re
 import secrets
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
@@ -145,7 +147,8 @@ def problems(
     yield from measured.problems
     size, home = size_in_bytes(volume.size), answers[draft.nodes[0]].details
     if size < needed(measured):
-        yield f"the volume has {spelled(size)}, and needs {spelled(needed(measured))}: raise --size"
+        cure = f"give `--size {-(-needed(measured) // GIB) + 1}GiB`"
+        yield f"the volume has {spelled(size)}, and needs {spelled(needed(measured))}: {cure}"
     for node in draft.nodes:
         details, path = answers[node].details, volume.members[node].path
         if details is None or home is None:  # `preflight` says why
@@ -165,7 +168,8 @@ def problems(
 def no_room(node: str, details: Details, files: list[str], size: int, flags: str) -> Iterator[str]:
     """Why a node cannot keep new copies of `size` bytes in all, in one folder."""
     if not details.has_folder and not files[0].startswith(f"{COPIES}/"):
-        yield f"{node}: the folder of {files[0]} does not exist: make it"
+        make = shlex.join(["mkdir", "-p", os.path.dirname(files[0])])
+        yield f"{node}: the folder of {files[0]} does not exist: run `{make}` there"
     if details.free < size + SPARE:
         yield (
             f"{node}: {' with '.join(files)} needs {spelled(size)} and {spelled(SPARE)} to spare, "
@@ -174,9 +178,8 @@ def no_room(node: str, details: Details, files: list[str], size: int, flags: str
         )
 
 
-def warnings(draft: Draft, measured: Measured, answers: Answers) -> Iterator[str]:
-    """What the operator should know of the data."""
-    yield from measured.warnings
+def hidden(draft: Draft, measured: Measured, answers: Answers) -> Iterator[str]:
+    """The files of the other nodes that the volume will cover."""
     for node in draft.nodes[1:]:
         details = answers[node].details
         for path in measured.used:

@@ -4,8 +4,8 @@ The operator's file keeps its comments and order.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 from typing import Any, NamedTuple
 
 import msgspec
@@ -20,31 +20,19 @@ from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
-from holdfast.kinds.section import TcpCheck
+from holdfast.kinds.section import Check, TcpCheck
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
+from holdfast.local.listeners import ANY, Listener
 from holdfast.local.written import Nature
 from holdfast.parsing.text import decoded_loosely
 from holdfast.structs import replace
 
-ANY = ("0.0.0.0", "::")
 NAME = "the new cluster file"
 KEEP = "surrogateescape"
 """A comment may be in a Windows code page: its bytes stay as they are."""
 _WHILE_MOVING = {"start_timeout": 3600, "recovery": {"attempts": 6}}
 """Keys of the folders during their move: each last pass is a restart, and may be a long one."""
-
-
-class Listener(NamedTuple):
-    """A port that it serves."""
-
-    port: int
-    protocol: str
-    host: str
-
-    def __str__(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{host}:{self.port}/{self.protocol}"
 
 
 class Extra(NamedTuple):
@@ -81,6 +69,10 @@ class Found:
     extras: list[Extra] = field(default_factory=list)
     named: list[str] = field(default_factory=list)
     """The paths in its settings."""
+    idle: list[str] = field(default_factory=list)
+    """Further folders that it may write."""
+    named_after_host: str = ""
+    """The data for which it keeps this host's name."""
     uids: frozenset[int] = frozenset()
     """The users that it runs as, without root."""
     notes: list[str] = field(default_factory=list)
@@ -131,7 +123,8 @@ class Draft:
     nodes: list[str]
     found: Found
     address: AddressResource | None
-    check: TcpCheck | None
+    checks: dict[str, list[Check]] = field(default_factory=dict)
+    """By the title of a member."""
     data: Data | None = None
     local_data: bool | list[str] = False
     """As the key of that name."""
@@ -143,26 +136,23 @@ class Draft:
         """How many the takeover has."""
         return 5 if self.data else 4 if self.volumes else 3
 
-    def section(self, *, alone: bool = False, managed: bool = True, **more: str) -> str:
-        """As TOML. `alone`: as a step of the takeover, with only the node where it runs.
-
-        `more`: further keys of the group.
-        """
+    def section(self, *, alone: bool = False, managed: bool = True) -> str:
+        """As TOML. `alone`: as a step of the takeover, with only the node where it runs."""
         resources = {"address": _keys(self.address)} if self.address else {}
         resources |= self.data.resources(moving=alone) if self.data else {}
         resources |= {key: {"kind": "volume", "volume": one} for key, one in self.volumes.items()}
         for member in self.found.members:
             keys = _keys(member.service)
-            if self.check is not None and member is self.found:
+            if checks := self.checks.get(member.title):
                 keys["checks"] = tomlkit.array()
-                keys["checks"].append(_inline(_keys(self.check)))
+                keys["checks"].extend(_inline(_keys(check)) for check in checks)
             if not managed:
                 keys["managed"] = False
             if self.local_data and not alone:
                 keys["local_data"] = self.local_data
             names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
             resources[next(name for name in names if name not in resources)] = keys
-        head: dict[str, Any] = {"nodes": self.nodes, **more}
+        head: dict[str, Any] = {"nodes": self.nodes}
         if alone:
             head = {"nodes": self.nodes[:1], "redundant": False}
         return tomlkit.dumps({"groups": {self.group: {**head, "resources": resources}}})
@@ -175,11 +165,10 @@ def as_name(text: str) -> str:
 
 def local_checks(listeners: list[Listener]) -> list[TcpCheck]:
     """Checks that mean the same on every node, the best first: public ports, then low ones."""
-    loopback = dict(zip(ANY, ("127.0.0.1", "::1"), strict=True))
     return [
-        TcpCheck(host=loopback.get(one.host, one.host), port=one.port)
+        TcpCheck(host=one.loopback, port=one.port)
         for one in sorted(listeners, key=lambda one: (one.host not in ANY, one))
-        if one.protocol == "tcp" and (one.host in ANY or ip_address(one.host).is_loopback)
+        if one.protocol == "tcp" and one.loopback
     ]
 
 
@@ -204,6 +193,21 @@ def without(file: bytes, group: str) -> bytes:
     return tomlkit.dumps(document).encode(errors=KEEP)
 
 
+def with_keys(file: bytes, group: str, keys: Mapping[str, Any], resource: str = "") -> New:
+    """The file with these keys in a group, or in one of its resources. Raises HoldfastError."""
+    try:
+        document: Any = tomlkit.parse(_text(file))
+        table = document["groups"][group]
+        table = table["resources"][resource] if resource else table
+        for key, value in keys.items():
+            if value and table.get(key) != value:
+                table[key] = _inline(value) if isinstance(value, dict) else value
+    except TOMLKitError as error:
+        cure = "write the group's keys in one place, with `holdfast config edit`"
+        raise HoldfastError(str(error), place=f"groups.{group}", cure=cure) from error
+    return as_new(tomlkit.dumps(document).encode(errors=KEEP))
+
+
 def _text(file: bytes) -> str:
     return decoded_loosely(file, NAME)[0]
 
@@ -219,6 +223,6 @@ def _keys(section: msgspec.Struct) -> dict[str, Any]:
     given = {
         key.name: _inline(value) if isinstance(value, dict) else value
         for key in sorted(msgspec.structs.fields(section), key=lambda f: "timeout" in f.name)
-        if (value := getattr(section, key.name)) and value != key.default
+        if ((value := getattr(section, key.name)) or value is False) and value != key.default
     }
     return {"kind": section.__struct_config__.tag, **given}

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from holdfast.console.protect import crontabs
-from holdfast.kinds.setup import setup_of
 from holdfast.kinds.systemd import packages
 from holdfast.kinds.systemd.manager import booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
@@ -39,12 +38,10 @@ async def jobs_of(units: list[str], users: list[str], paths: list[str]) -> list[
     Raises ActionFailed if systemd or the package manager does not answer.
     """
     services = [SystemdResource(unit=one) for one in units]
-    names, jobs, installed = [one.name for one in services], [], []
-    if booted():
-        jobs = await _timers(besides=names)
-        owners = {name for one in services for name in (await setup_of(one)).packages}
-        installed = await packages.contents(owners)
+    names = [one.name for one in services]
+    jobs = await _timers(besides=names) if booted() else []
     jobs += await asyncio.to_thread(cron_jobs, Path("/"))
+    installed = await packages.contents(await packages.owning(one.file for one in jobs))
     return list(sentences(jobs, names, users, paths, installed))
 
 
@@ -55,18 +52,18 @@ def sentences(
     paths: Sequence[str],
     installed: Collection[str],
 ) -> Iterator[str]:
-    """Why each job belongs to the service. `installed`: the files of its packages. Pure."""
+    """Why each job belongs to the service. `installed`: the files that packages own. Pure."""
     packaged = {file.removeprefix("/usr") for file in installed}
     for job in jobs:
         unit = next((one for one in units if _names(job.text, one.removesuffix(".service"))), "")
         if unit and _names(job.text, "is-active"):
             continue  # the job has the condition that makes it follow the service
+        if job.user == "root" and job.file.removeprefix("/usr") in packaged:
+            unit = ""  # the distribution's housekeeping is right on every node
         if named := next((one for one in paths if _names(job.text, one)), unit):
             yield f"{job.title} names {named}"
         elif job.user in users and job.user != "root":
             yield f"{job.title} runs as {job.user}"
-        elif job.file.removeprefix("/usr") in packaged:
-            yield f"{job.title} comes from the service's package"
 
 
 def _names(text: str, name: str) -> bool:

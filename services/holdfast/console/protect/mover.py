@@ -68,7 +68,7 @@ class Mover:
 
             await folders.run(self._task, verb, self._node, hear=show)
         took = monotonic() - began
-        self._change.console.print(f"pass {number} took {took:.1f} s")
+        self._change.details.print(f"pass {number} took {took:.1f} s")
         return took
 
     async def restart(self, to: Side, within: float, *, start: bool = False) -> tuple[bool, str]:

@@ -7,17 +7,22 @@ from pathlib import PurePosixPath
 
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group
-from holdfast.console.protect.draft import ANY, Draft, Found, Listener, appended
+from holdfast.console.protect.draft import Draft, Found, appended
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import ResourceSection
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.file_trees import is_below
+from holdfast.local.listeners import ANY, Listener
 from holdfast.local.mounts import is_shared_storage, within
+from holdfast.local.written import configuration_around, is_configuration, is_left_over
 from holdfast.structs import replace
 from holdfast.wire.surveys import Details, Surveyed
 
 Answers = Mapping[str, Surveyed]
 MOST_NAMED = 8
+TOO_OLD = "its version is too old for these options: run `holdfast upgrade` first"
 
 
 def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
@@ -26,6 +31,12 @@ def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
         if _identity(wanted) in map(_identity, group.resources.values()):
             return name
     return None
+
+
+def resource_of(group: Group, wanted: ResourceSection) -> tuple[str, ResourceSection]:
+    """The group's name and section for a service; an empty name and `wanted` if it has none."""
+    same = (one for one in group.resources.items() if _identity(one[1]) == _identity(wanted))
+    return next(same, ("", wanted))
 
 
 def whole(group: Group) -> bool:
@@ -64,16 +75,25 @@ def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
         if answer.unable:
             yield f"{node}: {answer.unable}"
         elif (draft.data or isinstance(draft.local_data, list)) and _places(answer) is None:
-            yield f"{node}: its version is too old for these options: run `holdfast upgrade` first"
+            yield f"{node}: {TOO_OLD}"
         yield from (f"{node}: {why}" for why in (answer.details.lacks if answer.details else []))
         if other and answer.running:
-            yield f"{node}: {draft.found.title} runs there too: stop it there first"
+            yield f"{node}: {draft.found.title} runs there too: {_stop(draft.found)}"
         elif other and answer.ports_in_use:
             ports = ", ".join(map(str, answer.ports_in_use))
-            yield f"{node}: another program listens on port {ports}: end it, or change its port"
+            cure = "`ss -lntp` there shows which; end it, or change its port"
+            if getattr(draft.found.service, "triggers", None):
+                cure = _stop(draft.found)
+            yield f"{node}: another program listens on port {ports}: {cure}"
         if draft.address and answer.address_in_use and not resumed:
             taken = f"{draft.address.address} is in use, {answer.address_in_use}"
             yield f"{node}: {taken}: choose a free address"
+
+
+def _stop(found: Found) -> str:
+    if not isinstance(service := found.service, SystemdResource):
+        return "stop it there first"
+    return f"run `systemctl stop {shlex.join([*(service.triggers or ()), service.name])}` there"
 
 
 def _places(answer: Surveyed) -> dict[str, str] | None:
@@ -119,8 +139,13 @@ def of_address(draft: Draft, cluster: ClusterFile) -> Iterator[str]:
     ip, listeners = ip_interface(draft.address.address).ip, draft.found.listeners
     if (group := group_with(cluster, draft.address)) not in (None, draft.group):
         yield f"{ip} belongs to the group {group}: choose a free address"
-    if listeners and not any(one.host in (*ANY, str(ip)) for one in listeners):
-        yield f"it would not answer at {ip}: let it listen on all addresses"
+    # Whether a unit that binds single addresses takes a new one is tried in the first step.
+    fixed = draft.found.contained or all(one.host == one.loopback for one in listeners)
+    if listeners and fixed and not any(one.serves(str(ip)) for one in listeners):
+        yield (
+            f"it listens only on {listeners[0]}, and would not answer at {ip}: let it listen on "
+            "all addresses on every node, or leave --address out"
+        )
 
 
 def of_data(
@@ -130,7 +155,7 @@ def of_data(
     if draft.found.data_unknown and not local_data and len(draft.nodes) > 1:
         yield (
             "it runs a container whose mounts could not be found: for podman, `systemctl enable "
-            "--now podman.socket`; or give --local-data if it has no data that must move"
+            "--now podman.socket`; or give `--local-data` if it has no data that must move"
         )
     for path in [*draft.found.written, *draft.found.read]:
         storage = {node: answers[node].storage.get(path, "") for node in draft.nodes}
@@ -146,11 +171,21 @@ def of_data(
         elif not is_shared_storage(local):
             if draft.data is None:
                 yield (
-                    f"{path} would not move with it: give --move-data to put it on a replicated "
+                    f"{path} would not move with it: give `--move-data` to put it on a replicated "
                     f"volume, or --leave {path} or --local-data if each node may have its own"
                 )
         elif lacking:
             yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
+
+
+def self_configured(draft: Draft, answers: Answers) -> list[str]:
+    """The folders in /etc with files that a standby lacks: a service of root may write there."""
+    here, *others = (answers[node].details for node in draft.nodes)
+    if here is None or draft.found.uids or draft.found.contained:
+        return []
+    own = (one for one in here.settings if is_configuration(one) and not is_left_over(one))
+    lacking = (one for one in own if any(there and one not in there.settings for there in others))
+    return sorted(set(map(configuration_around, lacking)))
 
 
 def mounting(cluster: ClusterFile, path: str) -> str | None:
@@ -177,8 +212,8 @@ def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
             if path not in answer.storage and not answer.unable and not comes:
                 yield f"{path} does not exist on {node}"
         if answer.details and (here := answers[local].details):
-            yield from _differences(local, here, node, answer.details)
-    for one in on_own_addresses(found.listeners):
+            yield from _differences(local, here, node, answer.details, moved)
+    for one in [] if draft.address else on_own_addresses(found.listeners)[:1]:
         yield f"it listens on {one}: on a node without that address it may not start"
 
 
@@ -195,8 +230,10 @@ def on_own_addresses(listeners: Collection[Listener]) -> list[Listener]:
     ]
 
 
-def _differences(local: str, here: Details, node: str, there: Details) -> Iterator[str]:
-    names = sorted({*here.settings, *there.settings})
+def _differences(
+    local: str, here: Details, node: str, there: Details, moved: list[str]
+) -> Iterator[str]:
+    names = sorted(one for one in {*here.settings, *there.settings} if not is_below(one, moved))
     differing = [name for name in names if here.settings.get(name) != there.settings.get(name)]
     for name in differing[:MOST_NAMED]:
         if name in here.settings and name in there.settings:

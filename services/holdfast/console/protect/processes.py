@@ -2,33 +2,29 @@
 
 import contextlib
 import os
-import socket
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 import psutil
 
-from holdfast.console.protect.draft import Extra, Listener
+from holdfast.console.protect.draft import Extra
 from holdfast.errors import HoldfastError
 from holdfast.kinds.folders.inspecting import unit_of
 from holdfast.local import proctable, written
+from holdfast.local.listeners import Listener
+from holdfast.local.listeners import of_processes as ports_of
 
 _SOFTWARE = ("/bin", "/etc", "/lib", "/sbin", "/usr/bin", "/usr/lib", "/usr/sbin", "/usr/share")
 NEVER_DATA = (*written.SYSTEM, *written.CACHES, *_SOFTWARE)
 _DATA = ("/var/lib", "/var/spool", "/srv")
-_COMMON = ("/var/lib", "/var/log", "/var/spool", "/usr/local")
 _RUNNERS = ("conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose")
-_EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
-_PEOPLE, _NOBODY = range(1000, 60_001), 65_534
+PEOPLE, NOBODY = range(1000, 60_001), 65_534
 
 
 def listeners(pids: Iterable[int]) -> list[Listener]:
     """The ports of these processes. Raises HoldfastError."""
     with _as_root():
-        found = {one for process in _living(pids) for one in _listeners(process)}
-    # A port that the kernel chose is another one after a restart.
-    low, high = map(int, _EPHEMERAL.read_text("ascii").split())
-    return sorted(one for one in found if not low <= one.port <= high)
+        return ports_of(pids)
 
 
 def files(pids: Iterable[int]) -> list[written.Written]:
@@ -44,18 +40,12 @@ def folders(pids: Iterable[int]) -> tuple[list[str], list[Extra]]:
         if one.nature == "data" and not below(one.inside, [written.LOGS]):
             found.append(os.path.dirname(one.path))
         else:
-            extras.append(Extra(around(one.path), one.nature, one.path))
+            extras.append(Extra(written.around(one.path), one.nature, one.path))
     # Some, Redis for one, open their files only to save, but work in their data folder.
     with _as_root():
         homes = filter(None, map(written.working_folder, pids))
         found += [home[1] for home in homes if any(below(path, _DATA) for path in home)]
     return outermost(found), extras
-
-
-def around(file: str) -> str:
-    """The folder of a file; the file itself where many programs share that folder. Pure."""
-    folder = os.path.dirname(file)
-    return file if folder in _COMMON or folder.count("/") < 2 else folder
 
 
 def accounts(pids: Iterable[int]) -> set[int]:
@@ -64,7 +54,16 @@ def accounts(pids: Iterable[int]) -> set[int]:
     for process in _living(pids):
         with contextlib.suppress(psutil.NoSuchProcess):
             found.add(process.uids().real)
-    return {uid for uid in found - {0, _NOBODY} if 0 not in found or uid not in _PEOPLE}
+    return {uid for uid in found - {0, NOBODY} if 0 not in found or uid not in PEOPLE}
+
+
+def have_root(pids: Iterable[int]) -> bool:
+    """Whether one of these processes can act as any user."""
+    for process in _living(pids):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            if 0 in process.uids():
+                return True
+    return False
 
 
 def names(pids: Iterable[int]) -> set[str]:
@@ -140,15 +139,3 @@ def _living(pids: Iterable[int]) -> Iterator[psutil.Process]:
     for pid in pids:
         with contextlib.suppress(psutil.NoSuchProcess):
             yield psutil.Process(pid)
-
-
-def _listeners(process: psutil.Process) -> list[Listener]:
-    try:
-        sockets = process.net_connections("inet")
-    except psutil.NoSuchProcess:
-        return []
-    return [
-        Listener(one.laddr.port, "udp" if one.type == socket.SOCK_DGRAM else "tcp", one.laddr.ip)
-        for one in sockets
-        if one.status in (psutil.CONN_LISTEN, psutil.CONN_NONE) and one.laddr and not one.raddr
-    ]

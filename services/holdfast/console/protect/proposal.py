@@ -14,11 +14,20 @@ from holdfast.client import configurations
 from holdfast.client.connection import Unreachable
 from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
+from holdfast.config.model import Group
 from holdfast.config.problem import did_you_mean
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import ReplicatedVolume
 from holdfast.console.config.validation import claim_problems
-from holdfast.console.protect import accounting, data_plan, folders, port_check, preflight
+from holdfast.console.protect import (
+    accounting,
+    data_plan,
+    folders,
+    host_names,
+    idle_data,
+    port_check,
+    preflight,
+)
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import (
     Draft,
@@ -30,10 +39,12 @@ from holdfast.console.protect.draft import (
     local_checks,
     without,
 )
-from holdfast.console.protect.processes import below
+from holdfast.console.protect.observation import Observation
+from holdfast.console.protect.processes import below, outermost
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
+from holdfast.kinds.section import Check, HandshakeCheck
 from holdfast.local.mounts import is_shared_storage, within
 from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
 
@@ -50,6 +61,7 @@ class GroupOptions:
     local_data: bool
     move: MoveOptions | None = None
     leave: list[str] = field(default_factory=list)
+    any_host_name: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,7 +81,11 @@ class Proposed:
 
 
 async def propose(
-    bus: Bus, now: configurations.Revision, found: Found, options: GroupOptions
+    bus: Bus,
+    now: configurations.Revision,
+    found: Found,
+    options: GroupOptions,
+    observation: Observation,
 ) -> Proposed:
     """Raises HoldfastError."""
     cluster = now.cluster()
@@ -77,19 +93,30 @@ async def propose(
     group = begun or options.group or as_name(found.name)
     nodes = options.nodes or list(cluster.nodes)
     check_names(cluster, None if begun else group, nodes)
+    if begun:
+        found, checks = _as_begun(cluster.groups[begun], found)
+        unchecked, misnamed = list[str](), list[str]()
+    else:
+        # The requests come first, since they may make the service write.
+        checks, unchecked = await port_check.of_members(found, options.address)
+        found, misnamed = await _observed(found, options, observation)
     answers = await survey(bus, found, options.address, nodes)
     home = preflight.home(found, answers)
     if home is None:
         reasons = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
         cure = "fix that, and run this on one of the group's nodes"
         raise HoldfastError("; ".join(reasons), place=found.title, cure=cure)
-    check, unchecked = await port_check.choose(found, options.address)
+    if not all(one.details and one.details.observes for one in answers.values()):
+        checks = {
+            title: [one for one in chosen if not isinstance(one, HandshakeCheck)]
+            for title, chosen in checks.items()
+        }
     draft = Draft(
         group=group,
         nodes=list(dict.fromkeys([home, *nodes])),
         found=found,
         address=options.address,
-        check=check,
+        checks=checks,
         # An earlier version would refuse the key, and does not report local data.
         local_data=(options.local_data and all(one.details for one in answers.values()))
         or options.leave
@@ -115,9 +142,34 @@ async def propose(
     ]
     return replace(
         proposed,
-        problems=list(dict.fromkeys([*problems, *proposed.problems])),
+        problems=list(dict.fromkeys([*problems, *proposed.problems, *misnamed])),
         warnings=list(dict.fromkeys(warnings)),
     )
+
+
+async def _observed(
+    found: Found, options: GroupOptions, observation: Observation
+) -> tuple[Found, list[str]]:
+    """The service with its observed data and its host name, and why it cannot keep that name."""
+    found = await observation.added(found, options.leave)
+    if options.any_host_name or (options.local_data and not options.move):
+        return found, []
+    more = [*options.move.more, *found.idle] if options.move else []
+    return await asyncio.to_thread(host_names.kept, found, outermost([*found.written, *more]))
+
+
+def _as_begun(group: Group, found: Found) -> tuple[Found, dict[str, list[Check]]]:
+    """The service and its checks as an earlier attempt saw them: a second look may differ."""
+    sections = {one.title: preflight.resource_of(group, one.service)[1] for one in found.members}
+
+    def named(unit: Found) -> Found:
+        name = getattr(sections[unit.title], "host_name", None)
+        return (
+            replace(unit, service=structs.replace(unit.service, host_name=name)) if name else unit
+        )
+
+    whole = replace(named(found), companions=[named(one) for one in found.companions])
+    return whole, {title: one.checks for title, one in sections.items()}
 
 
 async def _problems(
@@ -161,22 +213,26 @@ async def _with_data(
     data_plan.check_members(draft.nodes)
     local = [path for path in found.written if path not in _shared(proposed)]
     verb = "measure" if found.contained else "measure-linked"
-    pids = (str(pid) for one in found.members for pid in one.pids)
-    said = await folders.run(Task(store="", paths=local + move.more), verb, *pids)
+    pids = [pid for one in found.members for pid in one.pids]
+    idle = [*found.idle, *preflight.self_configured(draft, proposed.answers)]
+    idle = await asyncio.to_thread(idle_data.movable, idle, pids, options.leave)
+    local += [path for path in idle if not preflight.mounting(cluster, path)]
+    said = await folders.run(Task(store="", paths=local + move.more), verb, *map(str, pids))
     measured = msgspec.json.decode(said, type=Measured)
     used = {path: size for path, size in measured.used.items() if path not in options.leave}
     if not used:
-        problem = "; ".join(["no data folder is found that can be moved", *measured.unmovable])
-        cure = "name its folder with --data, or leave --move-data out"
-        raise HoldfastError(problem, place=found.title, cure=cure)
+        problem = (
+            "no data folder is found that can be moved: name it with --data, or repeat this while "
+            "a client writes. If the service keeps no data, leave --move-data out"
+        )
+        return replace(proposed, problems=[*measured.unmovable, problem])
     measured = structs.replace(measured, used=used)
     owners = accounting.owners(found, measured.users, measured.groups)
     draft = replace(draft, data=data_plan.new_data(draft, name, measured, move, owners))
     volume = data_plan.new_volume(cluster, draft, name, measured, move)
     if name not in cluster.volumes:
         base = appended(base, data_plan.volume_section(name, volume)).text
-    unmovable = [] if options.local_data else measured.unmovable
-    problems = [f"{one}; or accept with --leave that it stays" for one in unmovable]
+    problems = [] if options.local_data else measured.unmovable
     return replace(
         proposed, draft=draft, base=base, problems=problems, volume=volume, measured=measured
     )
@@ -221,7 +277,7 @@ async def _accounted(
             problems += data_plan.problems(
                 draft, proposed.measured, proposed.volume, answers, new=new
             )
-            warnings += data_plan.warnings(draft, proposed.measured, answers)
+            warnings += proposed.measured.warnings
         proposed = replace(proposed, answers=answers)
     problems = [*proposed.problems, *problems]
     return replace(proposed, problems=problems, staying=account.staying, warnings=warnings)
@@ -253,7 +309,6 @@ async def _with_companion(
         nodes=proposed.draft.nodes,
         found=alone,
         address=None,
-        check=None,
     )
     answers = await survey(bus, alone, None, draft.nodes)
     problems = list(preflight.of_nodes(draft, answers, resumed=False))

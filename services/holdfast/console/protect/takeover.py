@@ -8,13 +8,17 @@
 """
 
 import asyncio
+from ipaddress import ip_interface
 
 from rich.console import Console
 
 from holdfast.bus.bus import Bus
+from holdfast.checks.names import endpoint
 from holdfast.client import configurations
 from holdfast.client.connection import Target
-from holdfast.console.config.validation import New
+from holdfast.client.leader import POLL
+from holdfast.clock import monotonic
+from holdfast.console.protect import processes
 from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
 from holdfast.console.protect.draft import Draft, appended, as_new
 from holdfast.errors import HoldfastError
@@ -22,6 +26,11 @@ from holdfast.kinds.adoptable import unmanaged
 from holdfast.wire import GroupStatus
 
 UNDO_WITHIN = 30.0
+LISTENS_WITHIN = 15.0
+
+
+class Unreached(HoldfastError):
+    """The service has not begun to listen at the group's address. All is undone."""
 
 
 class Takeover(GroupChange):
@@ -37,9 +46,17 @@ class Takeover(GroupChange):
         base: bytes,
         now: configurations.Revision,
         reason: str,
+        details: Console,
     ) -> None:
         super().__init__(
-            bus, where, console, group=draft.group, now=now, command="protect", reason=reason
+            bus,
+            where,
+            console,
+            group=draft.group,
+            now=now,
+            command="protect",
+            reason=reason,
+            details=details,
         )
         self.draft, self._base = draft, base
         self._begun = now.cluster().groups.get(draft.group)
@@ -65,6 +82,7 @@ class Takeover(GroupChange):
                 watched = self.draft.section(alone=True, managed=False)
                 await self.step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
                 await self.start(timeout)
+                await self._try_address()
             except (HoldfastError, asyncio.CancelledError):
                 await self._undo()
                 raise
@@ -82,10 +100,6 @@ class Takeover(GroupChange):
             number, f"let it run on {', '.join(self.draft.nodes)}", self.draft.section()
         )
 
-    def scheduled(self, every: str) -> New:
-        """The last step's configuration, with a schedule of rehearsals."""
-        return appended(self._base, self.draft.section(rehearse_every=every))
-
     def announce(self, number: int, what: str) -> str:
         """Print the heading of a step, and return the step's name."""
         name = f"step {number} of {self.draft.steps}"
@@ -102,9 +116,24 @@ class Takeover(GroupChange):
         problem = await self.order("start", _active, timeout)
         if problem is None:
             return
-        if not problem and (check := self.draft.check):
-            problem = f"does it answer at {check.host} port {check.port}?"
+        if not problem and (checks := self.draft.checks.get(self.draft.found.title)):
+            problem = "does it answer at {} port {}?".format(*endpoint(checks[0]) or ())
         raise self.failed(f"it has not started within {timeout:g} s: {problem}")
+
+    async def _try_address(self) -> None:
+        """A service that binds each address by itself may notice a new one. Raises Unreached."""
+        found, deadline = self.draft.found, monotonic() + LISTENS_WITHIN
+        ip = self.draft.address and str(ip_interface(self.draft.address.address).ip)
+        ports = found.listeners
+        while ip and found.listeners and not any(one.serves(ip) for one in ports):
+            if monotonic() > deadline:
+                raise Unreached(
+                    f"it has not begun to listen at {ip} within {LISTENS_WITHIN:.0f} s",
+                    place=found.title,
+                    cure="let it listen on 0.0.0.0 on every node, or leave --address out",
+                )
+            await asyncio.sleep(POLL)
+            ports = await asyncio.to_thread(processes.listeners, found.pids)
 
     async def _undo(self) -> None:
         group = self.draft.group

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from msgspec import UNSET
+
 from holdfast.console.protect import containers, processes
 from holdfast.console.protect.draft import Found
 from holdfast.errors import HoldfastError
@@ -26,7 +28,10 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         if not unit.up:
             return None
         properties = await systemd.properties(wanted.name)
+        triggers = [one for one in properties["TriggeredBy"] if (await systemd.unit(one)).up]
     name = properties["Id"]  # not an alias
+    if name.endswith((".socket", ".path")) and not properties.get("Accept"):
+        return await find_unit(properties["Triggers"][0], engine)
     if name.endswith(".timer"):
         return Found(
             title=name,
@@ -55,6 +60,7 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
             unit=name,
             start_timeout=_seconds(properties["TimeoutStartUSec"]),
             stop_timeout=_seconds(properties["TimeoutStopUSec"]),
+            triggers=sorted(triggers) or UNSET,
         ),
         running=[unit.invocation],
         listeners=processes.listeners(pids),
@@ -72,9 +78,6 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
 def _check(name: str, properties: dict[str, Any], pids: set[int]) -> None:
     if not name.endswith(".service"):
         raise HoldfastError("it is not a service", place=name, cure=BY_HAND)
-    if triggers := ", ".join(properties["TriggeredBy"]):
-        problem = f"it is started by {triggers}, which would have to move with it"
-        raise HoldfastError(problem, place=name, cure=BY_HAND)
     if not pids:
         parts = ", ".join(properties["ConsistsOf"])
         cure = f"name the unit that does the work: {parts}" if parts else BY_HAND

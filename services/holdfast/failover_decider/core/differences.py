@@ -2,7 +2,8 @@
 
 Hosts that were installed separately differ from the start, in generated passwords and host names.
 So the differences that two nodes have at their first comparison count as accepted, except
-in packages, links and what an operator wrote into a guest's definition.
+in packages, links, what an operator wrote into a guest's definition, and the files of which the
+plan of `protect` could not warn, since only their use has shown them.
 """
 
 import hashlib
@@ -10,7 +11,16 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import NamedTuple
 
-from holdfast.wire.comparisons import ELEMENT, LINK, MOST_ACCEPTED, PACKAGE, Described, Setting
+from holdfast.wire.comparisons import (
+    ELEMENT,
+    LINK,
+    MOST_ACCEPTED,
+    MOST_READ,
+    PACKAGE,
+    READ,
+    Described,
+    Setting,
+)
 
 MOST_NAMED, LONGEST = 3, 300
 
@@ -40,6 +50,13 @@ def accepted(nodes: Mapping[str, Described], *, everything: bool) -> list[str]:
     return list(dict.fromkeys([*present, *before]))[:MOST_ACCEPTED]
 
 
+def read(nodes: Mapping[str, Described]) -> list[str]:
+    """The further configuration that all nodes are to describe; none if one is too old for that."""
+    if any(one.read is None for one in nodes.values()):
+        return []
+    return sorted({path for one in nodes.values() for path in one.read or ()})[:MOST_READ]
+
+
 def of_standby(
     nodes: Mapping[str, Described], owner: str, standby: str, silent: list[str]
 ) -> str | None:
@@ -50,7 +67,7 @@ def of_standby(
     phrases = list(dict.fromkeys(one.phrase for one in found if one.digest not in silent))
     if not phrases:
         return "" if nodes[owner].resources.keys() == nodes[standby].resources.keys() else None
-    phrases.sort(key=lambda phrase: phrase.startswith("/"))  # a package explains its files
+    phrases.sort(key=lambda phrase: phrase.startswith(("/", READ)))  # a package explains its files
     named, more = ", ".join(phrases[:MOST_NAMED])[:LONGEST], len(phrases) - MOST_NAMED
     return f"{standby} differs from {owner} in {named}" + (f" and {more} more" if more > 0 else "")
 
@@ -70,12 +87,12 @@ def _between(
                 lacking = first if one is None else second
                 digest = _digest(name, first, second, lacking)
                 phrase = f"{name} (missing on {lacking})"
-                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT)))
+                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT, READ)))
         elif one.value != other.value:
             digest = _digest(name, first, second, _distance(one, other))
             versions = f" ({one.value} on {first}, {other.value} on {second})"
             phrase = name + versions if name.startswith(PACKAGE) else name
-            yield Difference(phrase, digest, not name.startswith((PACKAGE, LINK, ELEMENT)))
+            yield Difference(phrase, digest, not name.startswith((PACKAGE, LINK, ELEMENT, READ)))
 
 
 def _distance(one: Setting, other: Setting) -> object:

@@ -30,6 +30,19 @@ def turns(state: State, now: float) -> dict[str, RehearsalTurn]:
     return found
 
 
+def comparing(state: State, now: float) -> list[tuple[str, NodeView, NodeView | None]]:
+    """Group, standby and active owner of each rehearsal that waits to hear about production."""
+    found = []
+    for node in state.nodes.values() if state.leading else ():
+        for name, report in node.reports.items():
+            waits = report.rehearsal and report.rehearsal.compares
+            if waits and name in state.groups and alive(state, node, now):
+                record = state.groups[name].record
+                owner = state.nodes.get(record.owner or "")
+                found.append((name, node, owner if record.phase == Phase.ACTIVE else None))
+    return found
+
+
 def _may(state: State, group: GroupView, node: NodeView, now: float) -> bool:
     report, owner = node.report(group.group), group.record.owner
     # An earlier version reports no schedule, and would reject the message.

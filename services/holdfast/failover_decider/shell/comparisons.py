@@ -32,6 +32,7 @@ class Comparisons:
         self._bus, self._state = bus, state
         self._last: dict[str, tuple[float, str | None]] = {}
         """By group, when it was compared, and its owner then."""
+        self._read: dict[str, list[str]] = {}
         self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
 
     async def run(self) -> None:
@@ -57,8 +58,10 @@ class Comparisons:
         async with self._turns[group]:
             owner, boots = self._owner(group), self._boots(group)
             self._last[group] = clock.monotonic(), owner
-            replies = await asyncio.gather(*(self._describe(group, *one) for one in boots.items()))
-            nodes = {node: one for node, one in zip(boots, replies, strict=True) if one}
+            nodes = await self._describe_all(group, boots)
+            if (read := differences.read(nodes)) != self._read.get(group, []):
+                self._read[group] = read
+                nodes = await self._describe_all(group, boots)
             accepted = differences.accepted(nodes, everything=everything)
             found = {
                 node: differences.of_standby(nodes, owner or min(nodes), node, accepted)
@@ -94,8 +97,13 @@ class Comparisons:
             if view.boot is not None and alive(state, view, now)
         }
 
+    async def _describe_all(self, group: str, boots: dict[str, str]) -> dict[str, Described]:
+        replies = await asyncio.gather(*(self._describe(group, *one) for one in boots.items()))
+        return {node: one for node, one in zip(boots, replies, strict=True) if one}
+
     async def _describe(self, group: str, node: str, boot: str) -> Described | None:
-        subject, asked = subjects.command(node, "recovery"), Describe(group=group, boot=boot)
+        subject = subjects.command(node, "recovery")
+        asked = Describe(group=group, boot=boot, read=self._read.get(group, []))
         try:
             return await self._bus.request(subject, asked, Described, timeout=DESCRIBE_WITHIN)
         except BusError:

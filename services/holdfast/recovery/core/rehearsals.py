@@ -18,6 +18,7 @@ DAY = 86_400.0
 LONGEST_REASON = 200
 MOST_UNTRIED = 48
 MOST_LINES = 80
+NO_LONGER = "it passed before, and cannot be rehearsed now: "
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,7 +93,8 @@ def is_due(history: History, every: float, now: float, up_for: float) -> bool:
     """
     if not every or up_for < calm_time(every):
         return False
-    if history.last.outcome in ("passed", "failed") and 0 <= now - history.last.at < every:
+    stands = history.last.outcome in ("passed", "failed") and not history.last.overdue
+    if stands and 0 <= now - history.last.at < every:
         return False
     pause = backoff(calm_time(every), min(every, DAY), max(0, history.tries - 1))
     return not (history.tries and 0 <= now - history.last_try < pause)
@@ -131,7 +133,10 @@ def finished(
     if result.outcome in ("passed", "failed"):
         return History(last=last)
     long = history.tries > 0 and now - history.first_try >= min(every, DAY)
-    return replace(history, last=replace(last, overdue=reason if long else ""))
+    overdue = last.overdue if last.overdue.startswith(NO_LONGER) else reason * long
+    if (last.outcome, result.outcome) == ("passed", "cannot") and event is not None:
+        overdue = head(NO_LONGER + reason, LONGEST_REASON)
+    return replace(history, last=replace(last, overdue=overdue))
 
 
 def really_ran(history: History) -> History:
@@ -145,7 +150,8 @@ def standing(history: History, every: float, *, running: bool) -> Standing | Non
     last = history.last
     if not (last.outcome or every or running):
         return None
-    return replace(last, running=running, every=every, overdue=last.overdue if every else "")
+    overdue = last.overdue if every or last.overdue.startswith(NO_LONGER) else ""
+    return replace(last, running=running, every=every, overdue=overdue)
 
 
 def cannot(reason: str, cure: str) -> Result:

@@ -18,6 +18,7 @@ from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import cgroup, image
+from holdfast.recovery.behaviour import is_service
 from holdfast.recovery.rehearsal.plan import Cannot
 from holdfast.wire.rehearsals import Result
 
@@ -53,6 +54,7 @@ def time_limit(cluster: ClusterFile, group: str, node: str) -> float:
     """The sum of the limits of all steps, in seconds."""
     found = resources(cluster, group, node).values()
     starts = sum(one.start_timeout + PATIENCE + 4 * checks_within(one) for one in found)
+    starts += 4 * PATIENCE * sum(map(is_service, found))  # for the comparison with production
     return 2 * BUILD_WITHIN + starts + RUN_WITHIN + 2 * EXAMINE_WITHIN
 
 

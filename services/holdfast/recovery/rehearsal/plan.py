@@ -10,6 +10,8 @@ import msgspec
 from holdfast.kinds.filesystem.task import Task as Filesystem
 from holdfast.kinds.folders.task import Task as Folders
 from holdfast.local.rehearsing import FOLDER
+from holdfast.recovery.behaviour import Surroundings
+from holdfast.wire.behaviour import Behaviour, Served
 from holdfast.wire.views import View
 
 MOST_LINKS = 40
@@ -31,7 +33,7 @@ class Mounted(msgspec.Struct, frozen=True):
     folders: Folders | None = None
 
 
-Verb = Literal["boot", "start", "alive", "check", "log", "run"]
+Verb = Literal["boot", "start", "alive", "check", "compare", "named", "log", "run"]
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,6 +98,9 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""
     since: float = 0.0
     """Of `log`: the wall time at which the resource's start began."""
+    surroundings: Surroundings = Surroundings()
+    ports: list[Served] = []
+    """Of `compare`: those of production."""
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
@@ -110,7 +115,8 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     """Why the problem says nothing about the standby."""
     cure: str = ""
     lines: list[str] = []
-    """Of `log` and `run`; of the build, the mount points that the sandbox lacks."""
+    """Of `log`, `run` and `named`. Of `compare`, what was not tried. Of the build, the mount points
+    that the sandbox lacks."""
     code: int = 0
     """Of `run`, the exit code; of the build, the host's id of the sandbox's process 1."""
 
@@ -120,6 +126,8 @@ class Examination(msgspec.Struct, frozen=True, kw_only=True):
 
     plan: Plan
     since: float
+    production: list[Behaviour] = []
+    """`named` has only what this node's configuration does not name."""
 
 
 class Traces(msgspec.Struct, frozen=True, kw_only=True):
@@ -127,6 +135,8 @@ class Traces(msgspec.Struct, frozen=True, kw_only=True):
 
     used: dict[str, bool | None] = {}
     """By volume with a file system. None: it has too many files to tell."""
+    unlike: str = ""
+    """A sentence about data of production that the group has passed over."""
     elsewhere: str = ""
     """The folder of the node to which files like those on the volume were written."""
     log: list[str] = []

@@ -21,6 +21,7 @@ from holdfast.recovery.rehearsal.plan import Plan
 from holdfast.recovery.rehearsal.sandbox import PROGRAM, Sandbox
 from holdfast.recovery.rehearsal.slice import Slice
 from holdfast.recovery.rehearsal.steps import Steps
+from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Result
 from holdfast.wire.views import View
 
@@ -47,6 +48,7 @@ class Run:
         hidden: Iterable[Path],
         progress: Callable[[str], None],
         look: Callable[[], Awaitable[list[View]]],
+        production: Callable[[], Awaitable[dict[str, Behaviour]]],
     ) -> Result:
         """Start and check the group, and kill it. `look` asks for the views' present state."""
         state = self._notes.parents[2]
@@ -64,7 +66,7 @@ class Run:
             enlist=self._enlist,
         )
         try:
-            return await steps.take(command)
+            return await steps.take(command, production)
         finally:
             self.kill()
 

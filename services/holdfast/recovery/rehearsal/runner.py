@@ -20,6 +20,7 @@ from holdfast.local import programs
 from holdfast.local.boot import boot_id
 from holdfast.local.environment import of_resource
 from holdfast.local.rehearsing import FOLDER
+from holdfast.recovery import behaviour
 from holdfast.recovery.rehearsal import traces, units
 from holdfast.recovery.rehearsal.plan import Reply, Request
 from holdfast.structs import replace
@@ -73,6 +74,11 @@ class Runner:
                 await self._alive(request, config)
             case "check":
                 return await _check(request, config)
+            case "compare" if behaviour.is_service(config):
+                found = await behaviour.compare_ports(config, request.surroundings, request.ports)
+                return Reply(problem=found[0], lines=found[1])
+            case "named" if behaviour.is_service(config):
+                return Reply(lines=await behaviour.named(config, request.surroundings))
             case _:
                 own = traces.tail(_log(request))
                 if not units.RUNTIME.is_dir():

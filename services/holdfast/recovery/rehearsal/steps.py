@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast import checks, clock
+from holdfast.config import moving
 from holdfast.config.model import ClusterFile
 from holdfast.kinds import rehearsing
 from holdfast.kinds.address.section import AddressResource
@@ -20,16 +21,18 @@ from holdfast.kinds.volume import served
 from holdfast.local import programs
 from holdfast.local.environment import clean_environment
 from holdfast.local.mounts import within
+from holdfast.recovery import behaviour
 from holdfast.recovery.rehearsal import needs, verdict
 from holdfast.recovery.rehearsal.plan import Cannot, Examination, Plan, Reply, Request, Traces, Verb
 from holdfast.recovery.rehearsal.sandbox import PROGRAM, Sandbox
 from holdfast.recovery.rehearsal.slice import Slice
 from holdfast.recovery.rehearsal.verdict import Failed
 from holdfast.structs import replace
+from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Ran, Result
 from holdfast.wire.views import View
 
-CHECK_EVERY = 0.1
+CHECK_EVERY, COMPARE_EVERY = 0.1, 2.0
 SETTLE = 2.0
 """Seconds that the group must outlive its last start: many programs fail just after it."""
 UNCLEAR_FOR = 10.0
@@ -73,12 +76,25 @@ class Steps:
         self._running: dict[str, Running] = {}
         self._untried = verdict.always_untried(self._resources, self._others)
         self._passed = Result(outcome="passed")
+        self._production: dict[str, Behaviour] = {}
+        self._surroundings = behaviour.surroundings(
+            self._resources.values(), moving.folders(cluster, group, node)
+        )
 
-    async def take(self, command: str) -> Result:
+    async def take(
+        self, command: str, production: Callable[[], Awaitable[dict[str, Behaviour]]]
+    ) -> Result:
         """Never raises, unless it is cancelled."""
         try:
             await self._build()
             await self._start_all()
+            if services := [n for n, one in self._resources.items() if behaviour.is_service(one)]:
+                self._progress("compare with production")
+                self._production = {
+                    n: one for n, one in (await production()).items() if n in services
+                }
+                for name in services:
+                    await self._compare(name)
             if command:
                 self._progress("run the command")
                 reply = await self._ask("run", within=needs.RUN_WITHIN, command=command)
@@ -89,9 +105,9 @@ class Steps:
         except Failed as error:
             result = await self._failure(error)
         except Cannot as error:
-            result = Result(
-                outcome="cannot", reason=str(error), cure=error.cure, detail=error.detail
-            )
+            last = Failed(next(reversed(self._began), ""), str(error), error.detail)
+            result = await self._failure(last)
+            result = replace(result, outcome="cannot", reason=str(error), cure=error.cure)
         except OSError as error:
             result = Result(outcome="cannot", reason=f"the sandbox cannot be built: {error}")
         if fault := await self._own_fault(passed=result.outcome == "passed"):
@@ -191,6 +207,22 @@ class Steps:
             return Reply()
         return await self._ask("check", name, within=needs.checks_within(config))
 
+    async def _compare(self, name: str) -> None:
+        if (production := self._production.get(name)) is None:
+            self._untried.append(f"a comparison of {name} with production")
+            return
+        deadline = clock.monotonic() + needs.PATIENCE  # some ports open after the checks pass
+        while (reply := await self._ask("compare", name, within=needs.PATIENCE)).problem:
+            await self._require_alive(name)
+            if clock.monotonic() > deadline:
+                raise Failed(name, f"{name} {reply.problem}")
+            await asyncio.sleep(COMPARE_EVERY)
+        self._untried += reply.lines
+        if (reply := await self._ask("named", name, within=needs.PATIENCE)).problem:
+            raise Cannot(f"the configuration of {name} cannot be read", "try again", reply.problem)
+        unnamed = [path for path in production.named if path not in reply.lines]
+        self._production[name] = replace(production, named=unnamed)
+
     async def _judge_use(self) -> None:
         services = [
             name
@@ -206,6 +238,8 @@ class Steps:
         traces = await self._examine("use", self._since)
         direct = [one for one in await self._look() if one.volume in judged & {*self._plan.sockets}]
         used = traces.used | {one.volume: bool(one.read or one.written) for one in direct}
+        if traces.unlike and (any(used.values()) or not traces.elsewhere):
+            raise Failed(services[-1], traces.unlike, cure=verdict.SAME_DATA)
         self._untried += verdict.judge_use(used, traces.elsewhere, services[-1])
 
     async def _failure(self, error: Failed) -> Result:
@@ -242,7 +276,10 @@ class Steps:
         return None
 
     async def _examine(self, verb: str, since: float) -> Traces:
-        given = msgspec.json.encode(Examination(plan=self._plan, since=since))
+        production = list(self._production.values())
+        given = msgspec.json.encode(
+            Examination(plan=self._plan, since=since, production=production)
+        )
         ended = await programs.run(
             [*PROGRAM, verb], needs.EXAMINE_WITHIN, clean_environment(), given=given, merged=False
         )
@@ -264,6 +301,8 @@ class Steps:
             config=msgspec.Raw(msgspec.json.encode(self._resources.get(name))),
             command=command,
             since=self._began.get(name, 0.0),
+            surroundings=self._surroundings,
+            ports=self._production.get(name, Behaviour()).ports,
         )
         async with self._asking:
             return await self._sandbox.ask(request)

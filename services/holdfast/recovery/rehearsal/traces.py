@@ -2,18 +2,23 @@
 
 import contextlib
 import os
+import re
+import socket
 import stat
 import time
 from collections import Counter, deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import groupby
 from pathlib import Path
 
 from holdfast import clock
+from holdfast.kinds.folders.task import printable
 from holdfast.local import child_log, proctable
 from holdfast.local.mounts import within
 from holdfast.recovery.rehearsal import tree
 from holdfast.recovery.rehearsal.plan import Examination, Plan, Traces
 from holdfast.recovery.rehearsal.slice import Slice
+from holdfast.wire.behaviour import Behaviour
 
 MOST_LINES, MOST_LOGS, TAIL = 20, 3, 8192
 SEARCH_WITHIN = 20.0
@@ -54,7 +59,55 @@ def use(asked: Examination) -> Traces:
         if size and os.path.basename(path) in namesakes:
             data[os.path.dirname(path)] += size
     largest = max(data, key=data.__getitem__, default="")
-    return Traces(used=used, elsewhere=min((up for up in data if within(largest, up)), default=""))
+    elsewhere = min((up for up in data if within(largest, up)), default="")
+    unlike = (found for one in asked.production for found in _unlike(asked, one, written))
+    with contextlib.suppress(TimeoutError):
+        return Traces(used=used, elsewhere=elsewhere, unlike=printable(next(unlike, "")))
+    return Traces(used=used, elsewhere=elsewhere)
+
+
+def _unlike(asked: Examination, production: Behaviour, written: Iterable[str]) -> Iterator[str]:
+    """Sentences about data of production that the rehearsal has passed over. Raises TimeoutError.
+
+    Without clients a sound service leaves much of its data alone. So a path counts only if this
+    node's configuration does not name it, or if something else was used in its place.
+    """
+    outside, deadline = asked.plan.outside, clock.monotonic() + SEARCH_WITHIN / 2
+
+    def states(path: str) -> Iterator[os.stat_result]:
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+            yield from (about for _, about in _walk(outside(path), deadline))
+
+    def used(path: str) -> bool:
+        return any(_touched(about, asked.since) for about in states(path))
+
+    def passed_over(path: str) -> bool:
+        return outside(path).exists() and not used(path)
+
+    def twins(file: Path) -> Iterator[tuple[str, str]]:
+        """The file or a folder around it, with what the rehearsal has made instead."""
+        yield from ((str(file), one) for one in written if os.path.basename(one) == file.name)
+        for path in (file, *file.parents[:-1]):
+            renamed = str(path.with_name(path.name.replace(theirs, ours)))
+            if theirs and renamed != str(path) and used(renamed):
+                yield str(path), renamed
+        for folder in file.parents[:-2]:
+            for entry, _ in _entries(str(outside(str(folder.parent)))):
+                twin = folder.with_name(os.path.basename(entry))
+                alike = outside(str(twin / file.relative_to(folder))).is_file()
+                # Numbered folders, such as those of segments, follow each other anyway.
+                numbered = re.search(r"\d", twin.name)
+                new = (about.st_mtime >= asked.since for about in states(str(twin)))
+                if alike and not numbered and all(new):
+                    yield str(folder), str(twin)
+
+    theirs, ours = (one.partition(".")[0] for one in (production.host_name, socket.gethostname()))
+    for file in filter(passed_over, production.held):
+        for path, twin in twins(Path(file)):
+            if passed_over(path):
+                yield f"the service uses {twin}, and production uses {path}"
+    for path in filter(passed_over, production.named):
+        yield f"the service does not use {path}, which only the owner's configuration names"
 
 
 def logs(asked: Examination) -> Traces:
@@ -79,7 +132,9 @@ def tail(log: Path, skipped: int = 0) -> list[str]:
     """Its last lines after `skipped` bytes; none if it is no text."""
     end = child_log.tail(log, TAIL, skipped)
     lines = [] if b"\0" in end else end.decode(errors="replace").splitlines()
-    return [line for line in lines if line.strip()][-MOST_LINES:]
+    # A check that is repeated has the same line logged each time, but for its numbers.
+    runs = groupby(filter(str.strip, lines), lambda line: re.sub(r"\d+", "", line))
+    return [line for _, run in runs for line in list(run)[-2:]][-MOST_LINES:]
 
 
 def _is_log(path: str) -> bool:

@@ -14,6 +14,12 @@ from holdfast.wire.rehearsals import Result
 _READ_DATA = "add a check that makes the service read its data, or name such a command with --run"
 
 
+SAME_DATA = (
+    "give the service the same data paths on this node as on the owner. If it names its data after"
+    " the host, set the resource's `host_name`, or a fixed name in the service's own settings"
+)
+
+
 class Failed(Exception):
     """The real start would fail too. Its text is in Holdfast's own words, unlike `detail`."""
 

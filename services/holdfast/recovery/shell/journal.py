@@ -203,8 +203,13 @@ class Journal:
         """All of it was seen to be stopped, and the file does not have it run here."""
         self._plan(group).unlink(missing_ok=True)
         (self._groups / f"{group}.accepted").unlink(missing_ok=True)
+        self.seen(group).unlink(missing_ok=True)
         for path in self._groups.glob(f"{group}.*.footprint*"):
             path.unlink(missing_ok=True)
+
+    def seen(self, group: str) -> Path:
+        """The file for what the group's units were seen to write and read."""
+        return self._groups / f"{group}.seen"
 
     def _plan(self, group: str) -> Path:
         return self._groups / f"{group}.plan"

@@ -14,7 +14,7 @@ from holdfast.recovery.shell.turns import Turns
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply, PreflightRequest
-from holdfast.wire.comparisons import Compared, Describe
+from holdfast.wire.comparisons import Compared, Describe, Described
 from holdfast.wire.domains import NeedsRequest
 from holdfast.wire.message import Message
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
@@ -57,9 +57,18 @@ class Questions:
         if isinstance(asked, NeedsRequest):
             return await actor.readiness.live_moves.needs()
         if isinstance(asked, Describe):
-            return await settings.describe(actor.plan, self._rt.state)
+            return await self._describe(actor, asked)
         actor.readiness.compared(asked.differs)
         return await settings.keep(self._rt.state, asked)
+
+    async def _describe(self, actor: Actor, asked: Describe) -> Described:
+        if asked.behaviour:
+            group = self._rt.cluster.groups.get(asked.group)
+            return await settings.observe(
+                actor.plan, (group.rehearse_without or ()) if group else ()
+            )
+        described = await settings.describe(actor.plan, self._rt.state, asked.read)
+        return replace(described, read=actor.readiness.written.read())
 
     async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
         reply = await actor.preflight(asked)

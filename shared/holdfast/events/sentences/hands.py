@@ -57,6 +57,8 @@ def _(data: hands.GroupStarted) -> str:
 
 @say.register
 def _(data: hands.GroupVerified) -> str:
+    if not data.checks:
+        return f"{data.group} is started on {data.node}; no check has shown that it answers"
     return (
         f"{data.group} answers on {data.node}: {number(data.checks, 'check')} passed "
         f"after {seconds(data.took)}"

@@ -92,7 +92,7 @@ def _(data: ownership.MoveCompleted) -> str:
     if data.failing:
         failing = ", ".join(data.failing)
         return f"{data.group} runs on {data.node}, but {failing} did not come up; {took}"
-    done = "is stopped" if data.kind == "stop" else "runs, verified,"
+    done = "is stopped" if data.kind == "stop" else "runs"
     return f"{data.group} {done} on {data.node}; {took}"
 
 

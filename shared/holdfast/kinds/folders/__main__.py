@@ -14,7 +14,7 @@ from holdfast.kinds.filesystem import holders, namespace
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import PATH, log, run
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import copying, measuring, mounting, moving, returning
+from holdfast.kinds.folders import adding, copying, measuring, mounting, moving, returning
 from holdfast.kinds.folders.task import TASK, Task, printable
 from holdfast.local import disk_reserve
 
@@ -58,6 +58,8 @@ def _act(task: Task, verb: str, arguments: list[str]) -> int:
             _reserve(arguments[0])
         case "copy":
             _twice(lambda: moving.live_pass(task, _print))
+        case "copy-more":
+            _twice(lambda: adding.live_pass(task, arguments[0], _print))
         case "copy-back":
             _twice(lambda: returning.live_pass(task, arguments[0], _print))
         case "measure-back":

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import stat
 import struct
 import time
@@ -42,6 +43,7 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
         if _within(path, found):
             continue
         if why := inspecting.unmovable(path):
+            why += f"; or accept with `--leave {shlex.quote(path)}` that it stays"
             unmovable += [] if not follow and _within(path, _EXPENDABLE) else [why]
             continue
         found = {inner: one for inner, one in found.items() if not mounts.within(inner, path)}

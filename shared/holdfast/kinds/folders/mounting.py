@@ -11,10 +11,11 @@ from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import log
 from holdfast.kinds.filesystem.task import BIND, Problem
-from holdfast.kinds.folders import idmap, ids, moving, points, returning
+from holdfast.kinds.folders import adding, idmap, ids, moving, points, returning
 from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.task import Outcome, Request, Started, Task, Translation
 from holdfast.local import mounts
+from holdfast.structs import replace
 
 
 def start(task: Task, node: str) -> None:
@@ -29,7 +30,8 @@ def start(task: Task, node: str) -> None:
 
 
 def _mount(task: Task) -> Started:
-    wanted, translation = binds(task), _translation(task)
+    waiting, translation = moving.waiting(task), _translation(task)
+    wanted = binds(replace(task, paths=[one for one in task.paths if one not in waiting]))
     mount = partial(idmap.bind, task, translation) if translation.needed else None
     for bind in wanted:
         points.make(bind.mountpoint)
@@ -37,7 +39,8 @@ def _mount(task: Task) -> Started:
         there = mounts.at(mounts.read(), bind.mountpoint)
         if mount and there and "idmapped" not in there.options:
             raise Problem(f"{there.point} was mounted without this node's ids: unmount it")
-    return Started(mounted=[bind.mountpoint for bind in wanted], translation=translation)
+    mounted = [bind.mountpoint for bind in wanted]
+    return Started(mounted=mounted, translation=translation, waiting=waiting)
 
 
 def _translation(task: Task) -> Translation:
@@ -61,6 +64,8 @@ def _move(task: Task, node: str, request: Request) -> str:
     try:
         with moving.locked(task):
             if moving.settle(task, node) == request.to:
+                if request.to == "volume":
+                    adding.last_pass(task, move.deadline)
                 return ""
             if (
                 request.to == "volume" and ids.translation(task).needed
@@ -89,7 +94,9 @@ def stop(task: Task) -> None:
 
 def state(task: Task) -> tuple[Answer, str]:
     """For recovery, from the mount table. Raises Problem, OSError."""
-    started, answers = notes.read(task, Started), [probe.probe(bind) for bind in binds(task)]
+    started = notes.read(task, Started)
+    paths = [one for one in task.paths if not started or one not in started.waiting]
+    answers = [probe.probe(bind) for bind in binds(replace(task, paths=paths))]
     expected = Answer.THERE if started and started.mounted else Answer.GONE
     for answer, why in answers:
         if answer != expected:

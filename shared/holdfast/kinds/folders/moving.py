@@ -32,6 +32,7 @@ from holdfast.local import absent, mounts
 from holdfast.local.files import replace_durably, sync_folder
 
 RECORD, LISTING, FILES = Path("moved"), Path("copied"), "./files"
+ADDING = "./adding"
 MOVING = ".holdfast-moving"
 RETURNED = "returned-"
 """With the name of a node: the record once the data is on that node's disk for good."""
@@ -73,14 +74,28 @@ def side(task: Task, node: str) -> Side:
     return side_of(task, node, record, kept, returned_to)
 
 
+def waiting(task: Task) -> list[str]:
+    """The paths that are being added, and lack their last pass. Raises OSError."""
+    return [
+        path
+        for path in task.paths
+        if absent.exists(Path(ADDING + path)) and not absent.exists(Path(FILES + path))
+    ]
+
+
 def settle(task: Task, node: str) -> Side:
     """Name the originals as the table above says. Raises Problem, OSError."""
     found = side(task, node)
     for path in task.paths:
         if os.path.isdir(path + MOVING):
-            if found == "local" and os.path.isdir(path) and os.listdir(path):
+            moved = found == "volume" and path not in waiting(task)
+            if not moved and os.path.isdir(path) and os.listdir(path):
                 _rename(path, f"{path}.holdfast-stray-{time.time_ns()}")  # made by others meanwhile
-            _rename(path + MOVING, path + KEPT if found == "volume" else path)
+            _rename(path + MOVING, path + KEPT if moved else path)
+            if moved and mounts.within(path, "/etc"):
+                # A package's scripts need its configuration on a standby, too.
+                with contextlib.suppress(Problem):
+                    copying.rsync([], path + KEPT, path, None)
     if found == "local" and not task.moving_from:
         for path in map(mounts.resolve, task.paths):
             if os.path.isdir(copy := f"{path}{RETURNING}/{FILES}{path}"):
@@ -156,7 +171,8 @@ def _check_copyable(task: Task) -> None:
             raise Problem(f"{path} is being moved: wait until its group runs")
 
 
-def _check_unused(move: Move, suffix: str = "") -> None:
+def check_unused(move: Move, suffix: str = "") -> None:
+    """Raises Problem if another process could write to the originals."""
     if found := inspecting.writers([path + suffix for path in move.task.paths]):
         raise Problem(found[0])
 
@@ -166,14 +182,15 @@ def _last_pass(move: Move) -> None:
     move.copied = copying.copy(move.task.paths, FILES, LISTING, deadline=move.deadline)
 
 
-def _take_originals_away(move: Move) -> None:
+def take_originals_away(move: Move) -> None:
+    """Rename the originals, so that nobody opens them any more."""
     for path in move.task.paths:
         _rename(path, path + MOVING)
 
 
-def _check_unchanged(move: Move) -> None:
+def check_unchanged(move: Move) -> None:
     """Nobody can open the originals by their paths any more, so this finds every late write."""
-    _check_unused(move, MOVING)
+    check_unused(move, MOVING)
     if copying.scan(move.task.paths, set(), MOVING).signatures != move.copied.signatures:
         raise Problem("another program wrote to the data during the last pass: stop it first")
 
@@ -207,7 +224,7 @@ def _rename(old: str, new: str) -> None:
 
 
 STEPS: dict[Side, tuple[Callable[[Move], None], ...]] = {
-    "volume": (_check_unused, _last_pass, _take_originals_away, _check_unchanged, _write_record),
+    "volume": (check_unused, _last_pass, take_originals_away, check_unchanged, _write_record),
     "local": (_copy_back, _take_kept_away, _remove_record),
 }
 """By the side that the data moves to."""

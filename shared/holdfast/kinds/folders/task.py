@@ -53,6 +53,8 @@ class Started(msgspec.Struct, frozen=True, kw_only=True):
 
     mounted: list[str]
     translation: Translation = msgspec.field(default_factory=Translation)
+    waiting: list[str] = []
+    """Paths that are being added, for which the node's own folders are still in use."""
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
@@ -145,3 +147,11 @@ def requested(task: Task) -> Request | None:
     """The request that is still valid. Raises OSError."""
     found = read(task, Request)
     return found if found is not None and clock.monotonic() < found.expires else None
+
+
+def unmounted(task: Task) -> list[str]:
+    """The paths that the running resource lacks, because they were added later. Raises OSError."""
+    started = read(task, Started)
+    if started is None or len(started.mounted) in (0, len(task.paths)):
+        return []
+    return [path for path in task.paths if path not in started.mounted]

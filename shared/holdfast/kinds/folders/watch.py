@@ -71,8 +71,9 @@ class FoldersWatcher:
             await asyncio.sleep(WHILE_MOVING if self._task.moving_from else POLL_INTERVAL)
 
     def _look(self) -> tuple[Health, str]:
-        if notes.requested(self._task):
-            command = "protect --move-data" if self._task.moving_from else "unprotect"
+        if request := notes.requested(self._task):
+            protects = self._task.moving_from or request.to == "volume"
+            command = "protect --move-data" if protects else "unprotect"
             return Health.FAILED, f"`holdfast {command}` asks for a restart, as planned"
         started = notes.read(self._task, Started)
         if started is None:

@@ -15,7 +15,7 @@ from holdfast.kinds.container import clients
 from holdfast.kinds.container.data import mounts_in, mounts_of, written
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.models import Container
-from holdfast.kinds.systemd.manager import Manager, Unit
+from holdfast.kinds.systemd.manager import Manager, Unit, manager
 from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.workloads import logins
@@ -57,6 +57,20 @@ def processes(family: list[Unit]) -> Footprint:
     """Their control groups, known before they start, and the login sessions that they open."""
     groups = [group for unit in family for group in _cgroups(unit)]
     return of_cgroups(groups) | Footprint(logins=frozenset(logins.tag(one.name) for one in family))
+
+
+async def of_daemons(name: str) -> list[Cgroup]:
+    """The control groups of a resource's daemons, also before their start. Raises ActionFailed."""
+    async with manager() as systemd:
+        units = await read(systemd, name)
+    return [group for unit in units if unit.daemon for group in _cgroups(unit)]
+
+
+def on_demand(family: list[Unit]) -> bool:
+    """Whether the named service has ended in order, and its socket will start it again. Pure."""
+    first, *others = family
+    sockets = (one for one in others if one.name.endswith(".socket") and first.name in one.parts)
+    return first.down and first.active == "inactive" and any(one.up for one in sockets)
 
 
 async def containers(family: list[Unit]) -> list[tuple[Engine, Container]]:

@@ -9,9 +9,12 @@ scripts start its unit, and a failure there leaves the package half configured.
 import contextlib
 import math
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
+from holdfast.kinds.systemd import host_name
 from holdfast.kinds.systemd.manager import Unit
+from holdfast.local import image
 from holdfast.local.files import replace_atomically, sync_folder
 from holdfast.workloads import logins
 
@@ -34,6 +37,13 @@ _STOP_TIME = """\
 # Made by Holdfast from `stop_timeout` of {owner} in the cluster file.
 [Service]
 TimeoutStopSec={milliseconds}ms
+"""
+
+
+_TRIGGERS = """\
+# Made by Holdfast from `triggers` of {owner} in the cluster file.
+[Unit]
+{line}
 """
 
 
@@ -70,8 +80,9 @@ class Guard:
 
     def sync(self) -> None:
         """Make the drop-in survive a power loss, or a boot starts the unit. Raises OSError."""
-        with self._file.open("rb") as file:
-            os.fsync(file.fileno())
+        for path in self._file.parent.glob("*holdfast*"):
+            with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+                os.fsync(file.fileno())
         sync_folder(self._file.parent)
         sync_folder(self._file.parent.parent)
 
@@ -84,6 +95,30 @@ class Guard:
         if seconds is None or not self._unit.endswith(".service"):
             return _delete(file)
         return _write(file, _STOP_TIME.format(owner=owner, milliseconds=math.ceil(seconds * 1000)))
+
+    def join(self, owner: str, triggers: Sequence[str]) -> bool:
+        """Let the triggers start and stop with the service `owner`.
+
+        Whether that changed anything. Raises OSError.
+        """
+        file = self._file.with_name(f"50-holdfast-triggers-{owner}.conf")
+        if not triggers or self._unit not in (owner, *triggers):
+            return _delete(file)
+        line = f"Wants={' '.join(triggers)}" if self._unit == owner else f"PartOf={owner}"
+        return _write(file, _TRIGGERS.format(owner=owner, line=line))
+
+    def name_host(self, name: str) -> bool:
+        """Give a service that host name, or with "" the node's. `remove` does not undo this.
+
+        Whether systemd must be told. Raises OSError.
+        """
+        file, hosts = map(self._file.with_name, ("51-holdfast-host-name.conf", "holdfast.hosts"))
+        if not host_name.foreign(name) or not self._unit.endswith(".service"):
+            return _delete(file) | _delete(hosts)
+        original = Path(image.host_root() + "/etc/hosts").read_text("utf-8", "replace")
+        _write(hosts, host_name.hosts(name, original))
+        path = str(hosts).replace("\\", "\\\\")
+        return _write(file, host_name.DROP_IN.format(name=name, hosts=path))
 
     def remove(self) -> bool:
         """Delete the drop-ins; whether there were any. Raises OSError."""

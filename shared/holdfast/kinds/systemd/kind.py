@@ -19,7 +19,7 @@ from holdfast.kinds.base import (
 from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.footprint import of_containers
 from holdfast.kinds.container.models import KILLED, Container
-from holdfast.kinds.systemd import family
+from holdfast.kinds.systemd import family, host_name
 from holdfast.kinds.systemd.guard import UNITS, Guard, guardable
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
@@ -49,7 +49,10 @@ async def missing(config: SystemdResource) -> str:
         if config.managed and cgroup.top() is None:
             return NO_CGROUP2
         async with manager() as systemd:
-            _usable(config.name, await systemd.unit(config.name))
+            for name in (config.name, *(config.triggers or ())):
+                _usable(name, await systemd.unit(name))
+        if config.host_name:
+            return await asyncio.to_thread(host_name.missing, config.host_name)
     except Unable as error:
         return str(error)
     except (ActionFailed, OSError) as error:  # anything else may pass in a moment
@@ -72,6 +75,7 @@ class SystemdKind:
 
     def __init__(self, config: SystemdResource) -> None:
         self._unit, self._stop_timeout = config.name, config.given_stop_timeout
+        self._triggers, self._host_name = config.triggers or [], config.host_name or ""
         self._guards = {self._unit: Guard(self._unit)}
         """Replaced, never changed: the dead man's switch reads it."""
         self._allowed = self._reload_due = False
@@ -84,6 +88,9 @@ class SystemdKind:
             raise Unable(NO_SYSTEMD)
         if cgroup.top() is None:
             raise Unable(NO_CGROUP2)
+        # The loader only warns of a library that it lacks, and the service would start empty.
+        if self._host_name and (why := await asyncio.to_thread(host_name.missing, self._host_name)):
+            raise Unable(why)
         async with manager() as systemd:
             _usable(self._unit, await systemd.unit(self._unit))
             self._allowed = True
@@ -194,7 +201,8 @@ class SystemdKind:
             units = await family.read(systemd, self._unit)
             if units[0].loaded != "loaded":
                 return units
-            self._guards = {name: Guard(name) for name in guardable(self._unit, units)}
+            names = guardable(self._unit, units).union(self._triggers)
+            self._guards = {name: Guard(name) for name in names}
             confined = {self._unit if u is units[0] else u.name for u in units if u.confined}
             try:
                 for name, guard in self._guards.items():
@@ -202,6 +210,9 @@ class SystemdKind:
                         guard.allow()
                     self._reload_due |= guard.install(confined=name in confined)
                     self._reload_due |= guard.limit_stop(self._unit, self._stop_timeout)
+                    self._reload_due |= guard.join(self._unit, self._triggers)
+                    if self._host_name or name == self._unit:
+                        self._reload_due |= guard.name_host(self._host_name)
                 for guard in self._guards.values() if self._reload_due else ():
                     await asyncio.to_thread(guard.sync)
             except OSError as error:

@@ -63,6 +63,8 @@ async def to_other_node(names: list[str]) -> None:
                     f"{unit} stays blocked, since {starters[0]} would start it at boot: disable "
                     "that unit, or remove the dependency"
                 )
+        for unit in everything:
+            Guard(unit).name_host("")
         if everything:
             await _unblock(systemd, everything)
 

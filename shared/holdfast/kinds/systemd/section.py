@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.kinds import adoptable, claiming
 from holdfast.kinds.section import Claim, Fault
@@ -14,6 +14,9 @@ AS_THE_UNIT_ASKS = 3600.0
 """The default of `stop_timeout`, which is then only a bound for the unit's own stop time."""
 SUFFIXES = ("service", "socket", "timer", "target", "mount", "path", "slice", "scope", "swap")
 _NAME = re.compile(r"[A-Za-z0-9:_.\\@-]+")
+
+
+_Trigger = Annotated[str, Meta(pattern=rf"^{_NAME.pattern}\.(socket|path|timer)$", max_length=255)]
 
 
 class SystemdResource(
@@ -28,6 +31,9 @@ class SystemdResource(
 
     unit: Annotated[str, Meta(min_length=1, max_length=255)]
     stop_timeout: Positive = AS_THE_UNIT_ASKS
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    triggers: Annotated[list[_Trigger], Meta(max_length=16)] | UnsetType = UNSET
+    host_name: Annotated[str, Meta(pattern=r"^\w[\w.-]*$", max_length=64)] | UnsetType = UNSET
 
     @property
     def given_stop_timeout(self) -> float | None:
@@ -46,8 +52,11 @@ class SystemdResource(
         return [f"/lib/systemd/system/{template if '@' in self.name else self.name}"]
 
     def claims(self) -> list[Claim]:
-        """The unit; of a mount unit, its mount point too."""
-        return claiming.unit(self.name, "unit")
+        """The unit and its triggers; of a mount unit, its mount point too."""
+        triggers = [
+            claim for one in self.triggers or () for claim in claiming.unit(one, "triggers")
+        ]
+        return [*claiming.unit(self.name, "unit"), *triggers]
 
     def ending(self) -> object:
         """The unit that is stopped."""
@@ -73,6 +82,10 @@ MEANINGS = {
     "SystemdResource": {
         **adoptable.MEANINGS,
         "unit": "e.g. `nginx.service`; `.service` may be left out",
+        "triggers": "the sockets, paths and timers that start the service; they start and stop "
+        "with it",
+        "host_name": "the [host name](protect-data.md#data-that-is-named-after-the-host) that the "
+        "service sees on every node",
         "stop_timeout": "time limit for a stop, after which its processes are killed. With the "
         "default the unit's own `TimeoutStopSec=` applies, up to that long",
     },

@@ -1,6 +1,7 @@
 """Watches a running unit through systemd's signals."""
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from holdfast import clock
@@ -21,7 +22,7 @@ _PACKAGE_MANAGER = "the package manager"
 
 def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
     """For the monitor."""
-    return SystemdWatcher(config.name, config.start_timeout)
+    return SystemdWatcher(config.name, config.start_timeout, config.triggers or ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,8 @@ class Streak:
 class SystemdWatcher:
     """By signals of D-Bus. While that or systemd is restarted nothing is known, and nothing bad."""
 
-    def __init__(self, unit: str, start_within: float = 0.0) -> None:
+    def __init__(self, unit: str, start_within: float = 0.0, triggers: Sequence[str] = ()) -> None:
+        self._triggers = triggers
         self._unit, self._start_within = unit, start_within
         self._busy_since: float | None = None
         self._streaks: dict[str, Streak] = {}
@@ -52,7 +54,7 @@ class SystemdWatcher:
             try:
                 async with manager(watch=self._unit) as systemd:
                     while True:
-                        units = family.essential(await family.read(systemd, self._unit))
+                        units = self._needed(await family.read(systemd, self._unit))
                         if await systemd.watch(*(unit.name for unit in units)):
                             continue  # it may have changed before it was watched
                         by = self._paused_by(units)
@@ -64,6 +66,10 @@ class SystemdWatcher:
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)
+
+    def _needed(self, units: list[Unit]) -> list[Unit]:
+        sockets = [one for one in units if one.name in self._triggers]
+        return sockets if sockets and family.on_demand(units) else family.essential(units)
 
     def _paused_by(self, units: list[Unit]) -> str:
         """Who is restarting the units; "" if nobody is, or the restart is overdue.

@@ -27,6 +27,7 @@ x-machine: &machine # the rights of root on the machine: mounts, devices, other 
   user: root
   cap_drop: []
   cap_add:
+    - DAC_READ_SEARCH # for the paths of the files that a unit writes
     - NET_ADMIN
     - SYS_ADMIN
     - SYS_MODULE

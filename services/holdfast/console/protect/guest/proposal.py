@@ -88,7 +88,7 @@ def _plan(
     nodes = (_nodes_of(cluster, has) if has else []) or options.nodes or list(cluster.nodes)
     proposal.check_names(cluster, None if has else group, nodes)
     nodes = list(dict.fromkeys([home, *nodes]))
-    draft = Draft(group=group, nodes=nodes, found=found, address=None, check=None)
+    draft = Draft(group=group, nodes=nodes, found=found, address=None)
     if has and preflight.whole(cluster.groups[has]):
         return Plan(guest=guest, draft=draft, stage="protected")
     if has:

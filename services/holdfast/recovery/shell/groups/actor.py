@@ -325,6 +325,10 @@ class Actor:
     async def run(self) -> None:
         """Work until cancelled. Being cancelled gives up the action in flight, no workload."""
         polling = asyncio.create_task(self._poll_readiness(), name=f"readiness {self.plan.group}")
+        seen = self._journal.seen(self.plan.group)
+        observing = asyncio.create_task(
+            self.readiness.written.run(seen, lambda: self.state.phase, self._changed_phase)
+        )
         try:
             while True:
                 event, answer = await self._next()
@@ -334,7 +338,7 @@ class Actor:
                     if answer is not None and not answer.done():
                         answer.cancel()
         finally:
-            await end(polling)
+            await end(polling, observing)
             await self._give_up_action()
 
     async def _next(self) -> tuple[Input, Answer | None]:

@@ -26,6 +26,7 @@ def read(proposal: Proposal, setup: Setup, lacks: Sequence[str] = ()) -> Details
     table = mounts.read(mounts.HOST if root else mounts.OWN)
     return Details(
         settings=digests(setup),
+        observes=True,
         accounts=accounts,
         mounts=setup.mounts,
         filled=[path for path in proposal.paths if _filled(root + path)],

@@ -55,7 +55,7 @@ class Readiness:
         self._staying, self._of_guests = StayingState(plan), dict[str, str]()
         self._holders = Holders(plan, state, processes)
         self.live_moves = LiveMoves(plan)
-        self._written = WrittenData(plan, changed)
+        self.written = WrittenData(plan, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
         self.rehearsal: Standing | UnsetType | None = UNSET
         """Unset until `rehearsed` was called."""
@@ -63,13 +63,13 @@ class Readiness:
     def basis(self) -> object:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
         found = self._unable, self._obstacle, self._differs, self.rehearsal
-        data = self._written.found, self._written.known, self._of_containers, self._of_guests
+        data = self.written.found, self.written.known, self._of_containers, self._of_guests
         return self._state().phase, found, data
 
     @property
     def local_data(self) -> dict[str, str]:
         """By resource, the data that would stay on this node."""
-        return self._written.found | self._of_containers | self._of_guests
+        return self.written.found | self._of_containers | self._of_guests
 
     @property
     def differs(self) -> str | UnsetType | None:
@@ -93,9 +93,9 @@ class Readiness:
         why = self.reason
         ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
         yield ProbeName.READINESS, self.health, f"{node} {ready}"
-        if written := next(iter((self._written.found | self._of_guests).items()), None):
+        if written := next(iter((self.written.found | self._of_guests).items()), None):
             yield ProbeName.LOCAL_DATA, Health.DEGRADED, stays_behind(group, *written)
-        elif self._written.known or self._stopped:
+        elif self.written.known or self._stopped:
             yield ProbeName.LOCAL_DATA, Health.OK, f"it writes no data to the disks of {node}"
         if self.differs:
             yield ProbeName.SETUP, Health.DEGRADED, with_cure(group, self.differs)
@@ -177,7 +177,7 @@ class Readiness:
             return await self._inspect(idle=idle)
         reply, searched, search = await asyncio.gather(
             self._inspect(idle=idle),
-            self._written.search_now(SEARCH_WITHIN),
+            self.written.search_now(SEARCH_WITHIN),
             self._holders.search(SEARCH_WITHIN),
         )
         late = [] if searched else [f"where it writes {inspection.too_slow(SEARCH_WITHIN)}"]
@@ -195,7 +195,6 @@ class Readiness:
 
     async def refresh(self) -> None:
         """What is due, every POLL_INTERVAL and when the group's phase has changed."""
-        self._written.refresh(active=self._state().phase == "active")
         if not self._stopped:
             self._unable, self._obstacle = "", None
             self._inspect_at = clock.monotonic() + POLL_INTERVAL

@@ -4,6 +4,7 @@ As a process of its own it cannot stall recovery's event loop, and is killed if 
 task is JSON in the variable TASK, and its result is the last line of its output.
 """
 
+import asyncio
 import contextlib
 import hashlib
 import os
@@ -14,15 +15,17 @@ from itertools import islice
 
 import msgspec
 
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import cgroup, file_trees, image, mounts, proctable, written
 from holdfast.local.file_trees import is_below
+from holdfast.recovery import behaviour
+from holdfast.wire.behaviour import Behaviour
 
 TASK = "HOLDFAST_READING"
 NICENESS = 10
 MOST_FILES, MOST_BYTES, MOST_PATHS, MOST_FOUND = 300, 1 << 20, 2000, 20
 SEARCH_WITHIN = 8.0
 _HOMES_OF_DATA = ("/home", "/opt", "/srv", "/var", "/var/lib", "/var/spool", "/var/www")
-_LEFT_OVER = re.compile(r".*(~|\.(bak|old|orig|swp|(dpkg|ucf)-\w+|rpm(new|save|orig)))")
 _COMPILED = (".db", ".cdb", ".lmdb")
 _PATH = re.compile(rb"(?<![\w./])/[\w@.+/-]+")
 _CONTAINER_RUNNERS = {"conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose"}
@@ -52,11 +55,10 @@ class Files(msgspec.Struct, frozen=True):
 
 
 class Service(msgspec.Struct, frozen=True):
-    """A running resource. `known`: what an earlier search found since the wall time `began`."""
+    """A running resource. `began` is a wall time."""
 
     cgroups: list[str]
     began: float
-    known: list[str]
 
 
 class FindData(Task, frozen=True, kw_only=True):
@@ -65,15 +67,23 @@ class FindData(Task, frozen=True, kw_only=True):
     services: dict[str, Service]
 
 
+class Observe(Task, frozen=True, kw_only=True):
+    """Result: the `Behaviour` of each of these resources."""
+
+    units: dict[str, SystemdResource]
+    group: behaviour.Surroundings
+    unasked: list[str]
+
+
 def read_files(paths: list[str], task: Task) -> Files:
     """Nothing on a volume or a file server is touched."""
-    avoided, digests, named = _following(task), {}, set[str]()
+    avoided, digests, named = following(task.moving), {}, set[str]()
     files = list(islice(file_trees.files(paths, avoided), MOST_FILES))
     sources = {path for path, _ in files}
     for path, real in files:
         source, ending = os.path.splitext(path)
         compiled = ending in _COMPILED and source in sources
-        if not (compiled or _LEFT_OVER.fullmatch(path) or is_below(path, task.own)):
+        if not (compiled or written.is_left_over(path) or is_below(path, task.own)):
             with contextlib.suppress(OSError), open(real, "rb") as opened:
                 content = opened.read(MOST_BYTES)
                 lines = sum(int(_digest(line)[:8], 16) for line in content.splitlines())
@@ -91,11 +101,10 @@ def read_files(paths: list[str], task: Task) -> Files:
 
 
 def find_data(task: FindData) -> dict[str, list[str]]:
-    """What the services have open for writing, and what their users changed since their start."""
-    fine, services = [*_following(task), *task.own], task.services
+    """What the services' users have changed since the start."""
+    fine, services = [*following(task.moving), *task.own], task.services
     pids = {name: _pids(one.cgroups) for name, one in services.items()}
-    # The mounts of containers are known from their engine.
-    pids = {name: one for name, one in pids.items() if not _CONTAINER_RUNNERS & _names(one)}
+    pids = {name: one for name, one in pids.items() if not runs_containers(one)}
     ours = {pid for one in pids.values() for pid in one}
     # A file of a user that other services have, too, may be theirs.
     shared = {0, *_users(pid for pid in proctable.pids() if pid not in ours and _is_service(pid))}
@@ -104,28 +113,42 @@ def find_data(task: FindData) -> dict[str, list[str]]:
     uids = {uid for one in users.values() for uid in one}
     changed = written.recently(uids, since, fine, within=SEARCH_WITHIN).files
     found = {}
-    for name, processes in pids.items():
-        theirs = [one for one in changed if _owner(one.path) in users[name]]
-        files = [*written.of_processes(processes), *theirs]
-        paths = {one.path for one in files if one.nature == "data"}
-        paths |= {path for path in services[name].known if _owner(path) is not None}
-        local = sorted(_printable(path) for path in paths if not is_below(path, fine))
+    for name in pids:
+        theirs = [one for one in changed if _owner(one.path) in users.get(name, ())]
+        paths = {one.path for one in theirs if one.nature == "data"}
+        local = sorted(printable_part(path) for path in paths if not is_below(path, fine))
         found[name] = list({os.path.dirname(path): path for path in local}.values())[:MOST_FOUND]
     return found
 
 
-def _following(task: Task) -> list[str]:
+def following(moving: Sequence[str]) -> list[str]:
     """The folders in which every node finds the same."""
     table = mounts.read(mounts.host_table())
-    return [*task.moving, *(one.point for one in table if mounts.is_shared_storage(one.type))]
+    return [*moving, *(one.point for one in table if mounts.is_shared_storage(one.type))]
 
 
 def _pids(cgroups: list[str]) -> set[int]:
     return {pid for name in cgroups for pid in cgroup.named(name).pids()}
 
 
-def _names(pids: Iterable[int]) -> set[str]:
-    return {stat.name for stat in map(proctable.read, pids) if stat is not None}
+def runs_containers(pids: Iterable[int]) -> bool:
+    """Whether the processes run containers, whose mounts are known from their engine."""
+    return any(stat and stat.name in _CONTAINER_RUNNERS for stat in map(proctable.read, pids))
+
+
+def printable_part(path: str) -> str:
+    """The path, or the deepest folder around it whose name a message can hold. Pure."""
+    while not path.isprintable():
+        path = os.path.dirname(path)
+    return path
+
+
+async def _observe(task: Observe) -> dict[str, Behaviour]:
+    asked = (
+        behaviour.of_production(one, task.group, asks=name not in task.unasked)
+        for name, one in task.units.items()
+    )
+    return dict(zip(task.units, await asyncio.gather(*asked), strict=True))
 
 
 def _users(pids: Iterable[int]) -> set[int]:
@@ -161,9 +184,11 @@ def main() -> None:
     """Carry out the task."""
     with contextlib.suppress(PermissionError):  # the priority is lower already
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-    task = msgspec.json.decode(os.environ[TASK], type=ReadFiles | FindData)
+    task = msgspec.json.decode(os.environ[TASK], type=ReadFiles | FindData | Observe)
     if isinstance(task, FindData):
         result: object = find_data(task)
+    elif isinstance(task, Observe):
+        result = asyncio.run(_observe(task))
     else:
         result = {name: read_files(paths, task) for name, paths in task.paths.items()}
     sys.stdout.buffer.write(b"\n" + msgspec.json.encode(result))

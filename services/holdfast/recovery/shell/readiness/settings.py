@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -12,14 +13,19 @@ from holdfast.kinds.setup import Service, Setup, setup_of
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local.files import replace_durably
+from holdfast.local.mounts import within
+from holdfast.local.written import is_configuration
+from holdfast.recovery import behaviour
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader
-from holdfast.recovery.shell.readiness.reading import Files, ReadFiles
+from holdfast.recovery.shell.readiness.reading import Files, Observe, ReadFiles
 from holdfast.wire import Acknowledged
+from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.comparisons import (
     LINK,
     MOST_ACCEPTED,
     PACKAGE,
+    READ,
     SETTINGS_BYTES,
     Accepted,
     Compared,
@@ -28,8 +34,9 @@ from holdfast.wire.comparisons import (
     Settings,
 )
 
-WITHIN = 14.0
+WITHIN, OBSERVE_WITHIN = 14.0, 24.0
 """Seconds; the leader waits a little longer."""
+_READ, _NONE = "", Files({}, {}, complete=True)
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -42,16 +49,39 @@ def comparable(plan: GroupPlan) -> dict[str, Service]:
     }
 
 
-async def describe(plan: GroupPlan, state: Path) -> Described:
-    """Without resources if they cannot be read in time. `state` is recovery's folder."""
+async def describe(plan: GroupPlan, state: Path, read: Sequence[str] = ()) -> Described:
+    """Without resources if they cannot be read in time. `state` is recovery's folder.
+
+    `read`: further configuration, which the group was seen to read.
+    """
     accepted = []
     try:
         async with asyncio.timeout(WITHIN):
             accepted = await asyncio.to_thread(_load, _file(state, plan.group))
-            return Described(resources=fitting(await _settings(plan)), accepted=accepted)
+            return Described(resources=fitting(await _settings(plan, read)), accepted=accepted)
     except Exception as error:  # a question must not end the service that holds the lease
         _log.warning("group %s: its setup is not known: %r", plan.group, error)
         return Described(accepted=accepted)
+
+
+async def observe(plan: GroupPlan, without: Sequence[str]) -> Described:
+    """What the group's running units do, as far as that is known in time and fits a message.
+
+    `without`: the group's `rehearse_without`. Its resources get no requests.
+    """
+    units = {n: one for n, one in comparable(plan).items() if behaviour.is_service(one)}
+    unasked = [name.partition("/")[0] for name in without]
+    group = behaviour.surroundings(plan.resources.values(), plan.moving or ())
+    try:
+        async with asyncio.timeout(OBSERVE_WITHIN):
+            task = Observe(moving=(), own=(), units=units, group=group, unasked=unasked)
+            found = await reader.run(task, dict[str, Behaviour])
+    except Exception as error:  # a question must not end the service that holds the lease
+        _log.warning("group %s: what it does is not known: %r", plan.group, error)
+        return Described()
+    while len(msgspec.json.encode(found)) > SETTINGS_BYTES:
+        found.popitem()
+    return Described(behaviour=found)
 
 
 async def keep(state: Path, result: Compared) -> Acknowledged:
@@ -78,21 +108,32 @@ def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
     return found
 
 
-async def _settings(plan: GroupPlan) -> dict[str, Settings]:
+async def _settings(plan: GroupPlan, seen: Sequence[str]) -> dict[str, Settings]:
     services = comparable(plan)
     found = await asyncio.gather(*map(_setup, services.values()))
     setups = {name: one for name, one in zip(services, found, strict=True) if one is not None}
     # A guest uses no file or link of the node that its definition does not name.
     paths = {name: one.files for name, (one, _) in setups.items() if not services[name].is_guest}
+    known = [path for files in paths.values() for path in files]
+    # A folder around known files may also hold those of other instances. The leader's word alone
+    # must not reveal the digest of any file.
+    more = [
+        one
+        for one in seen
+        if is_configuration(one) and not any(within(one, p) or within(p, one) for p in known)
+    ]
+    paths |= {_READ: more} if more and paths else {}
     task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), paths=paths)
     read, resources = await reader.run(task, dict[str, Files]) if paths else {}, {}
     for name, (setup, versions) in setups.items():
-        files = read.get(name, Files({}, {}, complete=True))
+        files = read.get(name, _NONE)
         named = {LINK + link: Setting(target) for link, target in files.links.items()}
         named |= {what: Setting(value) for what, value in setup.settings.items()}
         named |= {PACKAGE + package: Setting(version) for package, version in versions.items()}
         named |= {path: Setting(*digests) for path, digests in files.digests.items()}
-        resources[name] = Settings(named, files.complete)
+        further = read[_READ] if _READ in read and name == next(iter(services)) else _NONE
+        named |= {READ + path: Setting(*digests) for path, digests in further.digests.items()}
+        resources[name] = Settings(named, files.complete and further.complete)
     return resources
 
 

@@ -1,98 +1,215 @@
-"""Finds the data that the running units of a group write outside its volumes."""
+"""Finds the data that a group's units write outside its volumes, and the settings that they read.
+
+The kernel reports most at once. A search of the disks adds what the kernel cannot tell, such as
+the files of a cron job.
+"""
 
 import asyncio
+import contextlib
 import logging
 import math
-from collections.abc import Callable
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from pathlib import Path
+
+import msgspec
 
 from holdfast import clock
-from holdfast.kinds.adoptable import needs_its_data
+from holdfast.kinds.adoptable import needs_its_data, with_command
+from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.folders.task import unmounted
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local import written
+from holdfast.local.file_trees import is_below
+from holdfast.local.files import replace_durably
+from holdfast.local.observer import Observer, Watch
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.shell.readiness import reader
+from holdfast.recovery.shell.readiness import reader, reading
 from holdfast.recovery.shell.readiness.local_data import listed
 from holdfast.recovery.shell.readiness.reading import FindData, Service
+from holdfast.wire.comparisons import MOST_READ
 
-FIRST_AFTER, SEARCH_EVERY, WHILE_FOUND = 30.0, 3600.0, 600.0
+REVIEW_EVERY = 20.0
+FIRST_SEARCH, SEARCH_EVERY, AFTER_LOST_EVENTS = 60.0, 3600.0, 600.0
+LISTING_SHARE = 0.005
+"""The part of one processor that the lists of open files may take."""
+_RUNNING = ("starting", "recovering", "active")
+_OBSERVER = Observer()
+"""One for all groups, since each would get the events of the whole host."""
 _log = logging.getLogger("holdfast.recovery")
 
 
+class Seen(msgspec.Struct, frozen=True):
+    """What a node stores of one group: no field may be renamed."""
+
+    data: dict[str, dict[str, str]] = {}
+    """By resource and by the folder that would have to move, one file."""
+    read: list[str] = []
+    """Configuration files, or the folders of /etc that have them."""
+
+
 class WrittenData:
-    """Of one group. The search is a task that nothing but `holdfast try` waits for."""
+    """Of one group."""
 
     def __init__(self, plan: GroupPlan, changed: Callable[[], None]) -> None:
         self._plan, self._changed = plan, changed
+        folders = (one for one in plan.resources.values() if isinstance(one, FoldersResource))
+        moves = plan.moving is not None or any(one.moving_from for one in folders)
         self._units = {
-            name: config.name
-            for name in (plan.startable if plan.moving else ())
+            name: config
+            for name in (plan.startable if moves else ())
             if isinstance(config := plan.resources[name], SystemdResource)
-            if needs_its_data(config)
         }
-        self._files: dict[str, tuple[float, list[str]]] = {}
-        """By resource: when it began, and what it has written since."""
-        self._task: asyncio.Task[bool] | None = None
-        self._due = math.inf
+        self._watches: dict[str, Watch] = {}
+        self._turn = asyncio.Lock()
+        self._search_at, self._searched, self._list_at = math.inf, -math.inf, 0.0
+        self.seen = Seen()
+        self.found: dict[str, str] = {}
+        """By resource, a sentence about its files, while the group runs here."""
         self.known = not self._units
         """Whether an empty `found` means that there is nothing."""
 
-    @property
-    def found(self) -> dict[str, str]:
-        """By resource, its files."""
-        return {name: listed(files) for name, (_, files) in self._files.items() if files}
-
-    def refresh(self, *, active: bool) -> None:
-        """Begin a search that is due; or end it and forget all, unless the group is `active`."""
-        if not active:
-            if self._task is not None:
-                self._task.cancel()
-            self._files, self._due, self._task = {}, math.inf, None
-        elif self._due == math.inf:
-            self._due = clock.monotonic() + FIRST_AFTER
-        elif self._units and clock.monotonic() >= self._due:
-            self._begin()
+    async def run(
+        self, file: Path, phase: Callable[[], str], changed: Callable[[], Awaitable[None]]
+    ) -> None:
+        """Until cancelled. `file` keeps what was seen. `changed` waits for another phase."""
+        if not self._units:
+            for key in [one for one in _OBSERVER.watches if one[0] == self._plan.group]:
+                del _OBSERVER.watches[key]
+            return
+        with contextlib.suppress(OSError, msgspec.DecodeError):
+            stored = await asyncio.to_thread(file.read_bytes)
+            self.seen = msgspec.json.decode(stored, type=Seen)
+        now, kept = "", self.seen
+        while True:
+            before, now = now, phase()
+            try:
+                await self._follow(now, steady=now == before)
+                if (seen := self.seen) != kept:
+                    await asyncio.to_thread(replace_durably, file, msgspec.json.encode(seen))
+                    kept = seen
+            except Exception as error:  # a question must not end the service that holds the lease
+                _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(REVIEW_EVERY if now == "active" else None):
+                    if phase() == now:
+                        await changed()
 
     async def search_now(self, within: float) -> bool:
-        """Whether a search has ended in time. One that has not goes on."""
-        if not self._units:
-            return True
-        done, _ = await asyncio.wait({self._begin()}, timeout=within)
-        return any(not task.cancelled() and task.result() for task in done)
-
-    def _begin(self) -> asyncio.Task[bool]:
-        if self._task is None or self._task.done():
-            self._due = clock.monotonic() + SEARCH_EVERY
-            self._task = asyncio.create_task(self._search(), name=f"data of {self._plan.group}")
-        return self._task
-
-    async def _search(self) -> bool:
+        """For `holdfast try`: whether a review and a search have ended in time."""
+        self._search_at = self._list_at = 0.0
         try:
-            services, files = await self._services(), {}
-            if services:
-                moving, own = self._plan.moving or (), reader.own_paths(self._plan)
-                task = FindData(moving=moving, own=own, services=services)
-                files = await reader.run(task, dict[str, list[str]])
-        except Exception as error:  # a question must not end the service that holds the lease
+            async with asyncio.timeout(within):
+                await self._review()
+        except Exception as error:  # as in `run`
             _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             return False
-        self._files = {name: (services[name].began, one) for name, one in files.items()}
-        self.known = True
-        if self.found:
-            self._due = clock.monotonic() + WHILE_FOUND
-        self._changed()
         return True
 
-    async def _services(self) -> dict[str, Service]:
+    def read(self) -> list[str]:
+        """The configuration that the units were seen to read on this node."""
+        files = [path for watch in self._watches.values() for path in watch.read.copy()]
+        found = sorted(map(written.configuration_around, files))
+        return list(dict.fromkeys([*found, *self.seen.read]))[:MOST_READ]
+
+    async def _follow(self, phase: str, *, steady: bool) -> None:
         # Recovery also runs without the extra `host`.
+        from holdfast.kinds.systemd import family
+        from holdfast.kinds.systemd.manager import booted
+
+        watches, skip = _OBSERVER.watches, self._skipped()
+        for name, unit in self._units.items() if booted() else ():
+            key = self._plan.group, name
+            # An actor with an earlier cluster file may have begun the watch.
+            watch = self._watches.setdefault(name, watches.get(key) or Watch([]))
+            watch.skip = skip
+            watch.starting = phase != "active" or (watch.starting and not steady)
+            if not watch.cgroups or (phase == "active" and not steady):
+                watch.cgroups = await family.of_daemons(unit.name)
+            watches[key] = watch
+            if phase not in _RUNNING:
+                del watches[key]
+        await asyncio.to_thread(_OBSERVER.refresh)
+        if phase == "active":
+            self._search_at = min(self._search_at, clock.monotonic() + self._search_in())
+            await self._review()
+        elif phase == "stopped":
+            self.found, self._search_at, self._searched = {}, math.inf, -math.inf
+            self._changed()
+
+    def _skipped(self) -> list[str]:
+        """The paths that follow the group or may stay. One that is being added does neither yet."""
+        found = [*self._plan.storage, *reader.own_paths(self._plan)]
+        for one in self._plan.resources.values():
+            if isinstance(one, FoldersResource):
+                found = [path for path in found if path not in unmounted(one.task())]
+        return found
+
+    def _search_in(self) -> float:
+        missed = any(watch.missed for watch in self._watches.values())
+        due = self._searched + (AFTER_LOST_EVENTS if missed else SEARCH_EVERY)
+        return max(due - clock.monotonic(), 0.0 if missed else FIRST_SEARCH)
+
+    async def _review(self) -> None:
+        """Take up what was written since the last review. Raises ActionFailed, OSError."""
+        if self._plan.moving is None or not self._watches:
+            return
+        async with self._turn:
+            await self._keep(await asyncio.to_thread(self._observed))
+            if clock.monotonic() >= self._search_at:
+                self._search_at, self._searched = math.inf, clock.monotonic()
+                await self._keep(await self._search())
+
+    def _judged(self) -> dict[str, Watch]:
+        return {n: watch for n, watch in self._watches.items() if needs_its_data(self._units[n])}
+
+    def _observed(self) -> dict[str, Iterable[str]]:
+        found, began = dict[str, Iterable[str]](), time.thread_time()
+        lists = clock.monotonic() >= self._list_at
+        for name, watch in self._judged().items():
+            files, pids = watch.take_data(), watch.pids()
+            if not reading.runs_containers(pids):
+                held = written.of_processes(pids if lists else (), reading.following(watch.skip))
+                found[name] = files | {one.path for one in held if one.nature == "data"}
+        if lists:
+            self._list_at = clock.monotonic() + (time.thread_time() - began) / LISTING_SHARE
+        return found
+
+    async def _search(self) -> dict[str, Iterable[str]]:
         from holdfast.kinds.systemd import family
         from holdfast.kinds.systemd.manager import manager
 
-        found = {}
+        services = {}
         async with manager() as systemd:
-            for name, unit in self._units.items():
-                needed = family.essential(await family.read(systemd, unit))
+            for name, watch in self._judged().items():
+                watch.missed = False
+                needed = family.essential(await family.read(systemd, self._units[name].name))
                 if running := [one for one in needed if one.up and one.cgroup and one.daemon]:
                     began = min(one.began for one in running)
-                    earlier, files = self._files.get(name, (began, []))
-                    known = files if earlier == began else []
-                    found[name] = Service([one.cgroup for one in running], began, known)
-        return found
+                    services[name] = Service([one.cgroup for one in running], began)
+        moving, own = self._plan.moving or (), reader.own_paths(self._plan)
+        task = FindData(moving=moving, own=own, services=services)
+        return {**await reader.run(task, dict[str, list[str]])} if services else {}
+
+    async def _keep(self, new: dict[str, Iterable[str]]) -> None:
+        data = await asyncio.to_thread(self._merged, new)
+        self.found = {
+            name: with_command(listed([*files.values()]), self._units[name].name, [*files])
+            for name, files in data.items()
+        }
+        self.known, self.seen = True, Seen(data, self.read())
+        self._changed()
+
+    def _merged(self, new: dict[str, Iterable[str]]) -> dict[str, dict[str, str]]:
+        found = {}
+        for name, watch in self._judged().items():
+            known = self.seen.data.get(name, {})
+            fresh = {one for one in new.get(name, ()) if not is_below(one, known)}
+            files = [*known.values(), *(set(new.get(name, ())) - fresh), *written.lasting(fresh)]
+            kept = dict[str, str]()
+            for file in map(reading.printable_part, files):
+                room = len(kept) < reading.MOST_FOUND
+                if room and not is_below(file, watch.skip) and written.exists(file):
+                    kept.setdefault(written.folder_of(file, watch.skip), file)
+            found[name] = kept
+        return {name: files for name, files in found.items() if files}

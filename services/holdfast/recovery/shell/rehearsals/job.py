@@ -18,6 +18,7 @@ from holdfast.recovery.core.rehearsals import bounded, cannot, head, interrupted
 from holdfast.recovery.shell.rehearsals.record import Pending
 from holdfast.service import Runtime
 from holdfast.structs import replace
+from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Progress, Result
 from holdfast.wire.views import (
     REPLY_WITHIN,
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 GIVE_WAY_WITHIN = 0.7
 """Seconds after an interruption for which orders wait for the rehearsal's processes to end."""
 PREPARE_WITHIN = 60.0
+PRODUCTION_WITHIN = 40.0
 CLOSE_WITHIN = 5.0
 REMOVE_WITHIN = 300.0
 FOLLOW_WITHIN = 1.0
@@ -53,6 +55,10 @@ class Job:
         """Why the last attempt to remove everything failed."""
         self.has_views = False
         """Views may be open under its id."""
+        self.compares = False
+        """Production's behaviour is wanted, and has not arrived."""
+        self._production: dict[str, Behaviour] = {}
+        self._arrived = asyncio.Event()
         self._steps: list[tuple[str, float]] = []
         self._run: Run | None = None
         self._opening: asyncio.Task[ViewsReply] | None = None
@@ -69,6 +75,19 @@ class Job:
             self._interrupted.set()
             self._views_may_close.set()
             self._kill()
+
+    def compare_with(self, production: dict[str, Behaviour]) -> None:
+        """Take what production does, by resource."""
+        self._production, self.compares = production, False
+        self._arrived.set()
+
+    async def _await_production(self) -> dict[str, Behaviour]:
+        """Empty if no leader tells."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self.began + PRODUCTION_WITHIN - monotonic()):
+                if self.compares:
+                    await self._arrived.wait()
+        return self._production
 
     def _kill(self) -> None:
         try:
@@ -149,6 +168,7 @@ class Job:
                     hidden=[rt.secrets, rt.home.state, rt.config_file],
                     progress=self.step,
                     look=self._views,
+                    production=self._await_production,
                 )
         except TimeoutError:
             if not deadline.expired():

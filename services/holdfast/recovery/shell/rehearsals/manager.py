@@ -11,6 +11,7 @@ from holdfast.events.fields import group_entity
 from holdfast.events.rehearsals import RehearsalFinished, RehearsalStarted
 from holdfast.events.signatures import RequestProof
 from holdfast.ids import uuid7
+from holdfast.recovery.behaviour import is_service
 from holdfast.recovery.core import rehearsals as rules
 from holdfast.recovery.core.rehearsals import History
 from holdfast.recovery.shell.emitter import Emitter
@@ -22,6 +23,7 @@ from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.timing import backoff
 from holdfast.wire import Acknowledged, Order, Refused, SignalSummary
+from holdfast.wire.behaviour import Production
 from holdfast.wire.changes import request_event
 from holdfast.wire.rehearsals import (
     FollowRequest,
@@ -104,6 +106,8 @@ class Rehearsals:
                 self._keep(name, history := rules.really_ran(history))
             runs = running is not None and running.pending.group == name
             standing = rules.standing(history or History(), self._every(name), running=runs)
+            if standing and running and runs and running.compares:
+                standing = replace(standing, compares=True)
             actor.readiness.rehearsed(standing)
 
     async def serve(self, request: RehearseRequest | FollowRequest) -> Progress | Refused:
@@ -143,6 +147,14 @@ class Rehearsals:
             self._keep(name, rules.finished(history, refused, every, now))  # it may become overdue
             self.changed()
         return Acknowledged(ok=False)
+
+    def compare_with(self, production: Production) -> Acknowledged:
+        """Give the running rehearsal what the leader has heard from the owner."""
+        job = self._job
+        if job and (job.pending.group, self._rt.boot) == (production.group, production.boot):
+            job.compare_with(production.resources)
+            self.changed()
+        return Acknowledged(ok=True)
 
     async def _follow(self, request: FollowRequest) -> Progress | Refused:
         job = next((one for one in self._recent if one.pending.id == request.rehearsal), None)
@@ -188,6 +200,7 @@ class Rehearsals:
         """`asked`: the event of an operator's request; None: the schedule begins it."""
         id = uuid7()
         job = self._take(Pending(id=id, group=group, incident=asked or id))
+        job.compares = any(map(is_service, self._rt.cluster.groups[group].resources.values()))
         started = RehearsalStarted(
             group=group, node=self._rt.place, trigger="operator" if asked else "schedule"
         )

@@ -1,0 +1,91 @@
+"""Finds the folders that a service may write, although it has not while it was observed.
+
+They move with `--move-data` where nothing speaks against that, and are no reason for a refusal.
+"""
+
+import contextlib
+import os
+import pwd
+import stat
+from collections.abc import Iterator, Sequence, Set
+from itertools import islice
+
+from holdfast.console.protect import named_paths, processes
+from holdfast.console.protect.draft import Extra, Found
+from holdfast.console.protect.processes import below
+from holdfast.kinds.folders import inspecting
+from holdfast.local import mounts, written
+
+DEPTH, MOST_ENTRIES, MOST_PEOPLE = 5, 100_000, 8
+STATE = ("/var/lib", "/var/spool", "/var/cache")
+CONTENT = ("/srv", "/var/www", "/var/mail", "/var/opt", "/var/local")
+
+
+def of_unit(
+    unit: Found, named: Sequence[str], packages: Sequence[str], *, alone: bool
+) -> list[str]:
+    """`named`: the paths in its settings. `alone`: no other service runs as its users."""
+    uids = processes.accounts(unit.pids)
+    gids = {one.pw_gid for one in _entries(uids)} - {0, processes.NOBODY}
+
+    def writable(about: os.stat_result) -> bool:
+        by_group = about.st_gid in gids and about.st_mode & stat.S_IWGRP
+        return stat.S_ISDIR(about.st_mode) and bool(about.st_uid in uids or by_group)
+
+    arguments = named_paths.in_text(processes.commands(unit.pids))
+    folders = [one if os.path.isdir(one) else os.path.dirname(one) for one in (*named, *arguments)]
+    folders = [one for one in folders if below(one, (*STATE, *CONTENT)) and os.path.isdir(one)]
+    folders += [one for one in arguments if one.startswith("/etc/") and os.path.isdir(one)]
+    found = [one for one in folders if writable(os.stat(one))]
+    if "@" in unit.title:  # the folders above an instance's own also hold other instances
+        return [one for one in found if not any(below(own, [one]) for own in unit.written)]
+    for top in (*STATE, *CONTENT) if uids and alone else ():
+        entries = written.walk(lambda p, about: p.count("/") < DEPTH and _passable(about), top)
+        found += [path for path, about in islice(entries, MOST_ENTRIES) if writable(about)]
+    # Permissions say nothing about root. By the FHS, a program's state is named after it.
+    names = {unit.name, unit.name.removesuffix("d"), *packages} - {"systemd"}
+    own = [path for top in STATE for name in names if os.path.isdir(path := f"{top}/{name}")]
+    found += [one for one in own if not uids or writable(os.stat(one))]
+    return found + [one for one in folders if not uids and below(one, CONTENT)]
+
+
+def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -> list[str]:
+    """Those of the folders that are local, and that only these processes use."""
+    found, table = list[str](), mounts.read()
+    for path in sorted(set(map(os.path.realpath, folders))):
+        holder = mounts.holding(table, path)
+        local = holder is not None and not mounts.is_shared_storage(holder.type)
+        left = any(mounts.within(one, path) for one in leave) or written.of_holdfast(path)
+        wanted = local and not left and not below(path, [*found, *leave])
+        if not wanted or inspecting.unmovable(path):
+            continue
+        unused = below(path, written.CACHES) and not os.listdir(path)
+        if not unused and not inspecting.writers([path], pids):
+            found.append(path)
+    return found
+
+
+def of_people() -> Iterator[Extra]:
+    """The home folders and mailboxes with content, for a service that lets people log in."""
+    people = (one for one in pwd.getpwall() if one.pw_uid in processes.PEOPLE)
+    table = mounts.read()
+    for person in islice(people, MOST_PEOPLE):
+        holder = mounts.holding(table, home := person.pw_dir)
+        with contextlib.suppress(OSError):
+            if holder is not None and holder.type in written.DISKS and home != "/":
+                names = sorted(name for name in os.listdir(home) if not name.startswith("."))
+                yield from (Extra(home, "data", f"{home}/{name}") for name in names[:1])
+        with contextlib.suppress(OSError):
+            if os.path.getsize(mailbox := os.path.realpath(f"/var/mail/{person.pw_name}")):
+                yield Extra(os.path.dirname(mailbox), "data", mailbox)
+
+
+def _passable(about: os.stat_result) -> bool:
+    """This leaves out the files of containers, whose ids belong to other users."""
+    return about.st_uid == 0 and bool(about.st_mode & stat.S_IROTH)
+
+
+def _entries(uids: Set[int]) -> Iterator[pwd.struct_passwd]:
+    for uid in uids:
+        with contextlib.suppress(KeyError):
+            yield pwd.getpwuid(uid)

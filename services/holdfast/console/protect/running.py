@@ -1,0 +1,165 @@
+"""One use of `holdfast protect`: the plan, the operator's answer, the steps and the result."""
+
+import asyncio
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from holdfast.bus.bus import Bus
+from holdfast.client.configurations import Revision
+from holdfast.client.connection import Target
+from holdfast.client.terminal import Console, confirmed
+from holdfast.console.progress import roughly
+from holdfast.console.protect import addition, plan_text, preflight
+from holdfast.console.protect.changing import GroupChange
+from holdfast.console.protect.data_move import DataMove
+from holdfast.console.protect.draft import Draft, Found
+from holdfast.console.protect.guest import proposal as guests
+from holdfast.console.protect.guest.steps import GuestMove
+from holdfast.console.protect.guest.switching import Switch
+from holdfast.console.protect.observation import Observation
+from holdfast.console.protect.proposal import GroupOptions, propose
+from holdfast.console.protect.result import conclude
+from holdfast.console.protect.takeover import Takeover, Unreached
+from holdfast.kinds.folders.task import KEPT, printable
+from holdfast.parsing.sizes import spelled
+
+
+@dataclass(frozen=True, kw_only=True)
+class Run:
+    """`guest` and `service` return the exit code. `details` prints only with --verbose."""
+
+    bus: Bus
+    where: Target
+    console: Console
+    details: Console
+    now: Revision
+    dry_run: bool
+    yes: bool
+    reason: str
+    timeout: float
+    max_downtime: float
+
+    async def guest(self, found: Found, options: GroupOptions, switch: Switch) -> int:
+        """Raises HoldfastError."""
+        planned = await guests.propose(self.bus, self.now, found, options, switch)
+        guests.show(self.console, planned)
+        if (code := await self._declined(planned.problems)) is not None:
+            return code
+        plan, takeover = planned.plan, self._takeover(planned.plan.draft, planned.base)
+        move = GuestMove(takeover, plan, switch, self.timeout)
+        if plan.stage == "protected":
+            await move.redefine()
+            return 0
+        await move.run()
+        paths = [plan.guest.layers[target][0] for target in plan.destinations]
+        kept = (one if one.startswith("/dev/") else one + KEPT for one in paths)
+        await conclude(takeover, paths, ", ".join(kept))
+        return 0
+
+    async def service(self, found: Found, options: GroupOptions) -> int:
+        """Raises HoldfastError."""
+        cluster = self.now.cluster()
+        has = preflight.group_with(cluster, found.service)
+        if has and preflight.whole(cluster.groups[has]):
+            return await self._amend(has, found, options)
+        observation = Observation(found)
+        proposed = await propose(self.bus, self.now, found, options, observation)
+        plan_text.show(self.console, self.console if self.dry_run else self.details, proposed)
+        if (code := await self._declined(proposed.problems)) is not None:
+            return code
+        draft, takeover = proposed.draft, self._takeover(proposed.draft, proposed.base)
+        try:
+            if draft.data and proposed.volume:
+                task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
+                move = DataMove(takeover, task, timeout=self.timeout, limit=self.max_downtime)
+                await move.run(copy)
+            else:
+                await takeover.run(self.timeout)
+        except Unreached as error:
+            plan_text.refuse(self.console, [f"{error.problem}: {error.cure}"])
+            return 1
+        moved = draft.data.folders.paths if draft.data else []
+        if not options.local_data and len(draft.nodes) > 1:
+            more = await observation.outside([*moved, *options.leave])
+            if more and not await self._bring(takeover, more):
+                return 1
+            moved = [*moved, *more]
+        await conclude(takeover, moved, f"{moved[0] if len(moved) == 1 else 'FOLDER'}{KEPT}")
+        return 0
+
+    async def _bring(self, takeover: Takeover, folders: list[str]) -> bool:
+        """Move the folders that only the takeover has shown. Whether they have moved."""
+        found, named = takeover.draft.found, printable(", ".join(folders))
+        self.console.print(f"meanwhile it has also written to {named}", style="bold")
+        if await self._add(takeover, found, folders, []) == 0:
+            return True
+        options = [word for path in folders for word in ("--data", path)]
+        command = shlex.join(["holdfast", "protect", found.title, "--move-data", *options])
+        self.console.print(
+            f"\n{found.title} is not fully protected: a failover would leave {named} behind",
+            style="bold red",
+        )
+        self.console.print(printable(f"to move that, after any cure above: {command}"))
+        return False
+
+    async def _amend(self, group: str, found: Found, options: GroupOptions) -> int:
+        self.console.print(f"{found.title} is in the group {group} already")
+        change = GroupChange(
+            self.bus,
+            self.where,
+            self.console,
+            group=group,
+            now=self.now,
+            command="protect",
+            reason=self.reason,
+            details=self.details,
+        )
+        return await self._add(
+            change, found, options.move.more if options.move else None, options.leave
+        )
+
+    async def _add(
+        self, change: GroupChange, found: Found, paths: Sequence[str] | None, leave: Sequence[str]
+    ) -> int:
+        cluster, plan = (await change.in_use()).cluster(), addition.Addition()
+        if paths is not None and (not leave or paths):
+            wanted = [path for path in paths if path not in leave]
+            plan = await addition.propose(change, cluster, found, wanted)
+        for path, used in plan.used.items():
+            self.console.print(printable(f"  the volume gets {path}: {spelled(used)}"))
+        for path in leave:
+            self.console.print(printable(f"  stays on each node: {path}"))
+        if plan.used:
+            self.console.print(f"estimated downtime: {roughly(plan.downtime)}", style="bold")
+        plan_text.refuse(self.console, plan.problems)
+        if not (plan.used or leave or plan.problems):
+            self.console.print("nothing is changed")
+            return 0
+        if (code := await self._declined(plan.problems, "Change its group?")) is not None:
+            return code
+        if leave:
+            await addition.leave(change, found, leave)
+        if plan.used:
+            await addition.move(change, found, plan, self.timeout, self.max_downtime)
+            self.console.print(f"it runs with that on the volume; FOLDER{KEPT} is the original")
+        return 0
+
+    async def _declined(self, problems: list[str], question: str = "Protect it?") -> int | None:
+        if problems or self.dry_run:
+            self.console.print("nothing is changed")
+            return 1 if problems else 0
+        agreed = self.yes or await asyncio.to_thread(confirmed, self.console, question)
+        return None if agreed else 1
+
+    def _takeover(self, draft: Draft, base: bytes) -> Takeover:
+        return Takeover(
+            self.bus,
+            self.where,
+            self.console,
+            draft=draft,
+            base=base,
+            now=self.now,
+            reason=self.reason,
+            details=self.details,
+        )

@@ -1,0 +1,1 @@
+"""What it costs a busy service that its files are observed."""
