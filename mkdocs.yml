@@ -161,5 +161,6 @@ nav:
           - tests/simulation/README.md
           - tests/model/README.md
           - tests/apps/README.md
+          - tests/stock/README.md
           - tests/released/README.md
           - Running benchmarks: tests/benchmarks/README.md
