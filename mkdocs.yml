@@ -40,6 +40,7 @@ nav:
       - docs/uninstall.md
   - Protect:
       - A running service: docs/protect.md
+      - Finding its data: docs/protect-data.md
       - A running virtual machine: docs/protect-guest.md
       - docs/applications.md
       - Stop protecting it: docs/unprotect.md

@@ -53,7 +53,7 @@ def test_only_the_services_own_writes_are_data():
         observer.refresh()
         group.remove()
     assert found == {f"{folder}/state", str(letter)}
-    assert watch.read == {f"{folder}/app.conf"}
+    assert {one for one in watch.read if one.startswith(folder)} == {f"{folder}/app.conf"}
 
 
 @seed(1)

@@ -42,7 +42,7 @@ _LEFT_OVER = re.compile(r".*(~|\.(bak|old|orig|swp|(dpkg|ucf)-\w+|rpm(new|save|o
 _OF_THE_HOST = re.compile(
     r"/etc/(holdfast|systemd|ssl|pki|letsencrypt|selinux|alternatives|fonts|ssh/ssh_host_\w+|ld"
     r"|passwd|group|g?shadow|hosts|hostname|hostid|mailname|machine-id|resolv|resolvconf|[fm]s?tab"
-    r"|gai|host|nsswitch|protocols|services|timezone"
+    r"|gai|host|nsswitch|protocols|services|timezone|locale"
     r"|localtime|debian_version|os-release|krb5\.keytab|\.pwd)([./-].*)?"
 )
 """Each host has its own of these, whoever reads them."""

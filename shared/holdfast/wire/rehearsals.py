@@ -10,6 +10,8 @@ from holdfast.events.rehearsals import Outcome, StepName
 from holdfast.wire.message import Change, Message
 
 LONGEST_COMMAND = 2000
+NO_CHECK = "a request to the service: the group has no such check"
+"""In `Result.untried`."""
 
 
 class Ran(msgspec.Struct, frozen=True, kw_only=True):

@@ -31,7 +31,7 @@ systemctl restart cups
 """
     populate = "lpadmin -p office -v file:///dev/null -o printer-is-shared=true; cupsaccept office"
     standby = "systemctl stop cups"
-    command = f"holdfast protect cups --move-data --address {ADDRESS}"
+    command = f"holdfast protect cups --with cups-browsed --move-data --address {ADDRESS}"
     promise = "an accepted job; CUPS saves a job after its answer, so a power cut may cost four"
     unsaved = 4
     pause = 0.5

@@ -57,11 +57,14 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
         if not unit.pids:
             continue
         alone = not any(_neighbours(processes.accounts(unit.pids), pids))
-        named = named_paths.in_files(files_of(setup))
-        idle += await asyncio.to_thread(idle_data.of_unit, unit, named, setup.packages, alone=alone)
+        named = named_paths.in_files(files_of(setup), templates="@" not in unit.title)
         logins = any("/pam.d/" in one for one in await packages.contents(setup.packages))
-        if logins and processes.have_root(unit.pids):
-            extras = [*extras, *idle_data.of_people()]
+        as_others = (logins and processes.have_root(unit.pids)) or processes.regain_root(unit.pids)
+        idle += await asyncio.to_thread(
+            idle_data.of_unit, unit, named, setup.packages, alone=alone, as_others=as_others
+        )
+        if as_others:
+            extras = [*extras, *await asyncio.to_thread(list, idle_data.of_people())]
     return replace(whole, idle=idle, extras=extras)
 
 
@@ -106,6 +109,11 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
         scan = written.recently([0], processes.started(pids), [*kept, *left], only=own)
     if not scan.complete:
         notes.append("not every disk was searched for its files: add --data for what is missing")
+    dependents = {name for one in found.members for name in one.dependents}
+    notes += [
+        f"{name} stops with it, and would not start again: add --with {name}, or disable that unit"
+        for name in sorted(dependents - {one.title for one in found.members})
+    ]
     recent = [Extra(written.folder_of(one.path), one.nature, one.path) for one in scan.files]
     return replace(
         found,

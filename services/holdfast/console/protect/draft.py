@@ -71,6 +71,8 @@ class Found:
     """The paths in its settings."""
     idle: list[str] = field(default_factory=list)
     """Further folders that it may write."""
+    dependents: list[str] = field(default_factory=list)
+    """Other services that stop with it."""
     named_after_host: str = ""
     """The data for which it keeps this host's name."""
     uids: frozenset[int] = frozenset()

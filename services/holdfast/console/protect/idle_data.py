@@ -16,15 +16,20 @@ from holdfast.console.protect.processes import below
 from holdfast.kinds.folders import inspecting
 from holdfast.local import mounts, written
 
-DEPTH, MOST_ENTRIES, MOST_PEOPLE = 5, 100_000, 8
+DEPTH, MOST_ENTRIES, MOST_PEOPLE = 5, 100_000, 1000
 STATE = ("/var/lib", "/var/spool", "/var/cache")
 CONTENT = ("/srv", "/var/www", "/var/mail", "/var/opt", "/var/local")
+_NEVER = (*processes.NEVER_DATA, written.LOGS, "/var/lock")
+_PROGRAMS = ("/usr", "/opt", "/boot", "/root", "/snap", "/lib64", "/media", "/var/backups")
 
 
 def of_unit(
-    unit: Found, named: Sequence[str], packages: Sequence[str], *, alone: bool
+    unit: Found, named: Sequence[str], packages: Sequence[str], *, alone: bool, as_others: bool
 ) -> list[str]:
-    """`named`: the paths in its settings. `alone`: no other service runs as its users."""
+    """`named`: the paths in its settings. `alone`: no other service runs as its users.
+
+    `as_others`: it acts as the people who use it, so that its own permissions say nothing.
+    """
     uids = processes.accounts(unit.pids)
     gids = {one.pw_gid for one in _entries(uids)} - {0, processes.NOBODY}
 
@@ -33,20 +38,23 @@ def of_unit(
         return stat.S_ISDIR(about.st_mode) and bool(about.st_uid in uids or by_group)
 
     arguments = named_paths.in_text(processes.commands(unit.pids))
-    folders = [one if os.path.isdir(one) else os.path.dirname(one) for one in (*named, *arguments)]
-    folders = [one for one in folders if below(one, (*STATE, *CONTENT)) and os.path.isdir(one)]
-    folders += [one for one in arguments if one.startswith("/etc/") and os.path.isdir(one)]
-    found = [one for one in folders if writable(os.stat(one))]
+    paths = [one for one in (*named, *arguments) if not below(one, _NEVER) or below(one, STATE)]
+    folders = [*paths, *(os.path.dirname(one) for one in paths if not os.path.isdir(one))]
+    folders += [one for one in arguments if one.startswith("/etc/")]
+    found = [one for one in filter(os.path.isdir, folders) if writable(os.stat(one))]
     if "@" in unit.title:  # the folders above an instance's own also hold other instances
         return [one for one in found if not any(below(own, [one]) for own in unit.written)]
     for top in (*STATE, *CONTENT) if uids and alone else ():
         entries = written.walk(lambda p, about: p.count("/") < DEPTH and _passable(about), top)
         found += [path for path, about in islice(entries, MOST_ENTRIES) if writable(about)]
-    # Permissions say nothing about root. By the FHS, a program's state is named after it.
+    # By the FHS, a program's state is named after it.
     names = {unit.name, unit.name.removesuffix("d"), *packages} - {"systemd"}
     own = [path for top in STATE for name in names if os.path.isdir(path := f"{top}/{name}")]
-    found += [one for one in own if not uids or writable(os.stat(one))]
-    return found + [one for one in folders if not uids and below(one, CONTENT)]
+    content = [one for one in filter(os.path.isdir, paths) if not below(one, (*STATE, *_PROGRAMS))]
+    if as_others or not uids:
+        return [*found, *own, *content]
+    found += [one for one in own if writable(os.stat(one))]
+    return found + [one for one in content if os.stat(one).st_mode & stat.S_IWOTH]
 
 
 def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -> list[str]:
@@ -55,6 +63,8 @@ def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -
     for path in sorted(set(map(os.path.realpath, folders))):
         holder = mounts.holding(table, path)
         local = holder is not None and not mounts.is_shared_storage(holder.type)
+        if below(path, _NEVER) and not below(path, (*STATE, "/etc")):  # through a link
+            continue
         left = any(mounts.within(one, path) for one in leave) or written.of_holdfast(path)
         wanted = local and not left and not below(path, [*found, *leave])
         if not wanted or inspecting.unmovable(path):
@@ -66,7 +76,11 @@ def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -
 
 
 def of_people() -> Iterator[Extra]:
-    """The home folders and mailboxes with content, for a service that lets people log in."""
+    """For a service that acts as others: their mailboxes, home folders and files elsewhere."""
+    accounts = {one.pw_uid for one in pwd.getpwall()} - {0}
+    for file in written.recently(accounts, 0.0, ["/home", "/var", *_PROGRAMS]).files:
+        if file.nature == "data":
+            yield Extra(written.folder_of(file.path), "data", file.path)
     people = (one for one in pwd.getpwall() if one.pw_uid in processes.PEOPLE)
     table = mounts.read()
     for person in islice(people, MOST_PEOPLE):

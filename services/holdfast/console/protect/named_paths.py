@@ -36,13 +36,15 @@ def in_text(text: str, *, templates: bool = False) -> list[str]:
     return list(dict.fromkeys("/" + os.path.normpath(one).lstrip("/") for one in usable))
 
 
-def in_files(files: Iterable[str]) -> list[str]:
+def in_files(files: Iterable[str], *, templates: bool = False) -> list[str]:
     """The absolute paths in configuration files."""
     found = dict[str, None]()
     for file in files:
         with contextlib.suppress(OSError), open(file, "rb") as opened:
             if b"\0" not in (content := opened.read(MOST_BYTES)):
-                found |= dict.fromkeys(in_text(content.decode("utf-8-sig", "replace")))
+                found |= dict.fromkeys(
+                    in_text(content.decode("utf-8-sig", "replace"), templates=templates)
+                )
     return list(found)[:MOST_PATHS]
 
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
@@ -66,9 +67,19 @@ def have_root(pids: Iterable[int]) -> bool:
     return False
 
 
+def regain_root(pids: Iterable[int]) -> bool:
+    """Whether one of these processes runs a program that is set-user-ID root."""
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            about = os.stat(f"/proc/{pid}/exe")
+            if about.st_uid == 0 and about.st_mode & stat.S_ISUID:
+                return True
+    return False
+
+
 def names(pids: Iterable[int]) -> set[str]:
     """The names of these processes."""
-    return {stat.name for pid in pids if (stat := proctable.read(pid))}
+    return {one.name for pid in pids if (one := proctable.read(pid))}
 
 
 def started(pids: Iterable[int]) -> float:

@@ -225,7 +225,9 @@ async def _with_data(
             "no data folder is found that can be moved: name it with --data, or repeat this while "
             "a client writes. If the service keeps no data, leave --move-data out"
         )
-        return replace(proposed, problems=[*measured.unmovable, problem])
+        undecided = accounting.account(found, [], options.leave).undecided
+        explained = undecided and not options.local_data
+        return replace(proposed, problems=[*measured.unmovable, *[problem] * (not explained)])
     measured = structs.replace(measured, used=used)
     owners = accounting.owners(found, measured.users, measured.groups)
     draft = replace(draft, data=data_plan.new_data(draft, name, measured, move, owners))

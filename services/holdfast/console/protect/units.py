@@ -29,6 +29,9 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
             return None
         properties = await systemd.properties(wanted.name)
         triggers = [one for one in properties["TriggeredBy"] if (await systemd.unit(one)).up]
+        above = [
+            await systemd.unit(one) for one in properties["RequiredBy"] + properties["BoundBy"]
+        ]
     name = properties["Id"]  # not an alias
     if name.endswith((".socket", ".path")) and not properties.get("Accept"):
         return await find_unit(properties["Triggers"][0], engine)
@@ -67,6 +70,9 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         written=processes.outermost([*folders, *declared]),
         read=read,
         extras=extras,
+        dependents=[
+            one.name for one in above if one.up and one.daemon and one.name not in unit.parts
+        ],
         data_unknown=bool(runners) and not inner,
         pids=[*pids, *(one.state.pid for one in inner)],
         contained=bool(runners),

@@ -9,7 +9,7 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.recovery.rehearsal.plan import Cannot
 from holdfast.structs import replace
-from holdfast.wire.rehearsals import Result
+from holdfast.wire.rehearsals import NO_CHECK, Result
 
 _READ_DATA = "add a check that makes the service read its data, or name such a command with --run"
 
@@ -38,7 +38,7 @@ def always_untried(resources: Mapping[str, Resource], others: Sequence[str]) -> 
     found = ["the real network", "fencing", "the stop of the group"]
     found += [f"the group {name}" for name in others]
     if not any(map(checks.active, resources.values())):
-        found.append("a request to the service: the group has no such check")
+        found.append(NO_CHECK)
     return found
 
 

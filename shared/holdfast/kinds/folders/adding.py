@@ -9,11 +9,14 @@ import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from holdfast.kinds.filesystem.programs import run
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, idmap, ids, moving
 from holdfast.kinds.folders.task import Copying, Task
 from holdfast.local.boot import boot_id
 from holdfast.structs import replace
+
+TRANSLATED = "./adding-translated"
 
 
 def live_pass(task: Task, node: str, report: Callable[[Copying], None]) -> None:
@@ -60,5 +63,10 @@ def _target(task: Task) -> Iterator[str]:
     if not (translation := ids.translation(task)).needed:
         yield moving.ADDING
         return
-    with idmap.detached(moving.ADDING, translation) as tree:
-        yield f"/proc/{os.getpid()}/fd/{tree}"
+    os.makedirs(point := os.path.abspath(TRANSLATED), mode=0o700, exist_ok=True)
+    run("umount", "--lazy", "--quiet", point)  # that of a pass that was killed
+    idmap.bind(task, translation, moving.ADDING, point)
+    try:
+        yield TRANSLATED
+    finally:
+        run("umount", "--lazy", point)

@@ -34,7 +34,7 @@ def unsupported(translation: Translation = _TRIAL) -> str:
     The trial is a mount of `/` that is never attached.
     """
     try:
-        with detached("/", translation):
+        with _detached("/", translation):
             return ""
     except OSError as error:
         root = mounts.at(mounts.read(), "/")
@@ -63,7 +63,7 @@ def bind(task: Task, translation: Translation, source: str, point: str) -> None:
     os.stat(source)  # a missing folder is no matter of ids
     with contextlib.ExitStack() as stack:
         try:
-            tree = stack.enter_context(detached(source, translation))
+            tree = stack.enter_context(_detached(source, translation))
         except OSError as error:
             raise Problem(_refusal(task, error.strerror or str(error))) from error
         _call(_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(point), _MOVE_MOUNT_F_EMPTY_PATH)
@@ -77,7 +77,7 @@ def _refusal(task: Task, why: str) -> str:
 
 
 @contextlib.contextmanager
-def detached(source: str, translation: Translation) -> Iterator[int]:
+def _detached(source: str, translation: Translation) -> Iterator[int]:
     """The descriptor of a bind mount that is not attached yet. Raises OSError."""
     with contextlib.ExitStack() as stack:
         stack.callback(os.close, namespace := _user_namespace(translation))

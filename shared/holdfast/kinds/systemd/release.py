@@ -58,7 +58,7 @@ async def to_other_node(names: list[str]) -> None:
         for name, units in blocked.items():
             await _disable(systemd, name, units, everything)
         for unit in sorted(everything):
-            if starters := await _starters(systemd, unit):
+            if starters := [one for one in await _starters(systemd, unit) if one not in everything]:
                 raise ActionFailed(
                     f"{unit} stays blocked, since {starters[0]} would start it at boot: disable "
                     "that unit, or remove the dependency"

@@ -326,9 +326,7 @@ class Actor:
         """Work until cancelled. Being cancelled gives up the action in flight, no workload."""
         polling = asyncio.create_task(self._poll_readiness(), name=f"readiness {self.plan.group}")
         seen = self._journal.seen(self.plan.group)
-        observing = asyncio.create_task(
-            self.readiness.written.run(seen, lambda: self.state.phase, self._changed_phase)
-        )
+        observing = asyncio.create_task(self.readiness.written.run(seen, self._changed_phase))
         try:
             while True:
                 event, answer = await self._next()

@@ -55,7 +55,7 @@ class Readiness:
         self._staying, self._of_guests = StayingState(plan), dict[str, str]()
         self._holders = Holders(plan, state, processes)
         self.live_moves = LiveMoves(plan)
-        self.written = WrittenData(plan, changed)
+        self.written = WrittenData(plan, lambda: state().phase, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
         self.rehearsal: Standing | UnsetType | None = UNSET
         """Unset until `rehearsed` was called."""

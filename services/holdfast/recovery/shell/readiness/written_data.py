@@ -51,8 +51,10 @@ class Seen(msgspec.Struct, frozen=True):
 class WrittenData:
     """Of one group."""
 
-    def __init__(self, plan: GroupPlan, changed: Callable[[], None]) -> None:
-        self._plan, self._changed = plan, changed
+    def __init__(
+        self, plan: GroupPlan, phase: Callable[[], str], changed: Callable[[], None]
+    ) -> None:
+        self._plan, self._phase, self._changed = plan, phase, changed
         folders = (one for one in plan.resources.values() if isinstance(one, FoldersResource))
         moves = plan.moving is not None or any(one.moving_from for one in folders)
         self._units = {
@@ -64,25 +66,29 @@ class WrittenData:
         self._turn = asyncio.Lock()
         self._search_at, self._searched, self._list_at = math.inf, -math.inf, 0.0
         self.seen = Seen()
-        self.found: dict[str, str] = {}
-        """By resource, a sentence about its files, while the group runs here."""
+        self._found: dict[str, str] = {}
         self.known = not self._units
         """Whether an empty `found` means that there is nothing."""
 
-    async def run(
-        self, file: Path, phase: Callable[[], str], changed: Callable[[], Awaitable[None]]
-    ) -> None:
+    @property
+    def found(self) -> dict[str, str]:
+        """By resource, a sentence about its files, while the group runs here."""
+        return self._found if self._phase() in _RUNNING else {}
+
+    async def run(self, file: Path, changed: Callable[[], Awaitable[None]]) -> None:
         """Until cancelled. `file` keeps what was seen. `changed` waits for another phase."""
+        for group, name in list(_OBSERVER.watches):
+            if group == self._plan.group and name not in self._units:
+                del _OBSERVER.watches[group, name]
+                await asyncio.to_thread(_OBSERVER.refresh)
         if not self._units:
-            for key in [one for one in _OBSERVER.watches if one[0] == self._plan.group]:
-                del _OBSERVER.watches[key]
             return
         with contextlib.suppress(OSError, msgspec.DecodeError):
             stored = await asyncio.to_thread(file.read_bytes)
             self.seen = msgspec.json.decode(stored, type=Seen)
         now, kept = "", self.seen
         while True:
-            before, now = now, phase()
+            before, now = now, self._phase()
             try:
                 await self._follow(now, steady=now == before)
                 if (seen := self.seen) != kept:
@@ -92,7 +98,7 @@ class WrittenData:
                 _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(REVIEW_EVERY if now == "active" else None):
-                    if phase() == now:
+                    if self._phase() == now:
                         await changed()
 
     async def search_now(self, within: float) -> bool:
@@ -134,8 +140,7 @@ class WrittenData:
             self._search_at = min(self._search_at, clock.monotonic() + self._search_in())
             await self._review()
         elif phase == "stopped":
-            self.found, self._search_at, self._searched = {}, math.inf, -math.inf
-            self._changed()
+            self._search_at, self._searched = math.inf, -math.inf
 
     def _skipped(self) -> list[str]:
         """The paths that follow the group or may stay. One that is being added does neither yet."""
@@ -193,7 +198,7 @@ class WrittenData:
 
     async def _keep(self, new: dict[str, Iterable[str]]) -> None:
         data = await asyncio.to_thread(self._merged, new)
-        self.found = {
+        self._found = {
             name: with_command(listed([*files.values()]), self._units[name].name, [*files])
             for name, files in data.items()
         }
