@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -44,6 +45,7 @@ def test_a_loss_of_power_at_any_step_keeps_the_newest_data(node):
         environment = replace(node.config, paths=node.task.paths).commands().environment
         argv = [sys.executable, "-I", interrupted_start.__file__, str(step), "kill"]
         code = subprocess.run(argv, env=environment, timeout=120).returncode
+        assert code in (-signal.SIGKILL, interrupted_start.UNTOUCHED), step
         node.lose_power()
         node.start()
         mounted.add(file.parent.is_mount())

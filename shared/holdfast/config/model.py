@@ -16,6 +16,7 @@ from holdfast.kinds.process.section import ProcessResource
 from holdfast.kinds.section import (
     Check,
     CommandCheck,
+    HandshakeCheck,
     HttpCheck,
     LocalRecovery,
     MysqlCheck,
@@ -48,6 +49,7 @@ __all__ = [
     "CommandResource",
     "FenceDevice",
     "Group",
+    "HandshakeCheck",
     "HttpCheck",
     "LocalRecovery",
     "LogChannel",

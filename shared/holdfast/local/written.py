@@ -52,6 +52,8 @@ _SETTINGS = re.compile(
     r"(.*\.(conf|cnf|cfg|ini|toml|ya?ml|properties|env)|(.*/)?(etc/|[\w-]*(config|settings)\.).+)"
 )
 LONGEST_SETTING = 120
+COMPILED = (".db", ".cdb", ".lmdb")
+"""The endings of tables that each host makes from a source file, with other bytes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +147,8 @@ def is_configuration(path: str) -> bool:
 
 def configuration_around(file: str) -> str:
     """The program's whole folder in /etc, where links often decide what is read. Pure."""
+    source, ending = os.path.splitext(file)
+    file = source if ending in COMPILED else file
     _, top, name, *_ = file.split("/")
     return f"/etc/{name}" if top == "etc" and name not in _OF_MANY else file
 

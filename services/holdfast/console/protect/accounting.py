@@ -82,10 +82,9 @@ async def jobs(found: Found, folders: Sequence[str]) -> list[str]:
     """A sentence for each timer and cron job of the service that would not follow its group."""
     sections = [one.service for one in found.members if isinstance(one.service, SystemdResource)]
     units = [name for one in sections for name in (one.name, *(one.triggers or ()))]
+    data = [one for one in (*found.written, *folders) if not below(one, written.CACHES)]
     try:
-        phrases = await jobs_of(
-            units, list(owners(found, [], []).users), [*found.written, *folders]
-        )
+        phrases = await jobs_of(units, list(owners(found, [], []).users), data)
     except ActionFailed as error:
         return [f"its timers and cron jobs are not known: {error}"]
     return [f"{one}, and does not follow the group: see docs/jobs.md" for one in phrases]

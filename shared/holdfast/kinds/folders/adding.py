@@ -13,7 +13,6 @@ from holdfast.kinds.filesystem.programs import run
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, idmap, ids, moving
 from holdfast.kinds.folders.task import Copying, Task
-from holdfast.local.boot import boot_id
 from holdfast.structs import replace
 
 TRANSLATED = "./adding-translated"
@@ -29,28 +28,28 @@ def live_pass(task: Task, node: str, report: Callable[[Copying], None]) -> None:
                 earlier = os.path.abspath(moving.FILES + path)
                 raise Problem(f"the volume has an earlier {path}: move {earlier} away")
         with _target(task) as target:
-            copying.copy(task.paths, target, _listing(), report=report)
+            copying.copy(task.paths, target, _listing(node), report=report)
 
 
-def last_pass(task: Task, deadline: float) -> None:
+def last_pass(task: Task, node: str, deadline: float) -> None:
     """Complete the copies that wait. The service is stopped. Raises Problem, OSError."""
     move = moving.Move(replace(task, paths=moving.waiting(task)), deadline)
     if not move.task.paths:
         return
     moving.check_unused(move)
     with _target(task) as target:
-        move.copied = copying.copy(move.task.paths, target, _listing(), deadline=deadline)
+        move.copied = copying.copy(move.task.paths, target, _listing(node), deadline=deadline)
     moving.take_originals_away(move)
     moving.check_unchanged(move)
     for path in move.task.paths:
         os.renames(moving.ADDING + path, moving.FILES + path)
-    _listing().unlink(missing_ok=True)
+    _listing(node).unlink(missing_ok=True)
     copying.sync(".")
 
 
-def _listing() -> Path:
+def _listing(node: str) -> Path:
     """After a pass of another node, this node's list of what is copied would be wrong."""
-    own = Path(f"copied-{boot_id()}")
+    own = Path(f"copied-{node}")
     for other in set(Path().glob("copied-*")) - {own}:
         other.unlink()
     return own

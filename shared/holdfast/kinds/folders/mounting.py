@@ -65,7 +65,7 @@ def _move(task: Task, node: str, request: Request) -> str:
         with moving.locked(task):
             if moving.settle(task, node) == request.to:
                 if request.to == "volume":
-                    adding.last_pass(task, move.deadline)
+                    adding.last_pass(task, node, move.deadline)
                 return ""
             if (
                 request.to == "volume" and ids.translation(task).needed

@@ -26,7 +26,6 @@ NICENESS = 10
 MOST_FILES, MOST_BYTES, MOST_PATHS, MOST_FOUND = 300, 1 << 20, 2000, 20
 SEARCH_WITHIN = 8.0
 _HOMES_OF_DATA = ("/home", "/opt", "/srv", "/var", "/var/lib", "/var/spool", "/var/www")
-_COMPILED = (".db", ".cdb", ".lmdb")
 _PATH = re.compile(rb"(?<![\w./])/[\w@.+/-]+")
 _CONTAINER_RUNNERS = {"conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose"}
 
@@ -82,7 +81,7 @@ def read_files(paths: list[str], task: Task) -> Files:
     sources = {path for path, _ in files}
     for path, real in files:
         source, ending = os.path.splitext(path)
-        compiled = ending in _COMPILED and source in sources
+        compiled = ending in written.COMPILED and source in sources
         if not (compiled or written.is_left_over(path) or is_below(path, task.own)):
             with contextlib.suppress(OSError), open(real, "rb") as opened:
                 content = opened.read(MOST_BYTES)
