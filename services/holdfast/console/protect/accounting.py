@@ -5,6 +5,7 @@ import contextlib
 import grp
 import os
 import pwd
+import re
 import shlex
 import time
 from collections.abc import Iterable, Iterator, Sequence, Set
@@ -29,6 +30,7 @@ RECENT = 7 * 86_400.0
 """Seconds for which a changed file counts as the service's."""
 _DYNAMIC = range(61_184, 65_536)
 """The ids of systemd's dynamic users, and of nobody."""
+_OF_LOGINS = re.compile(r"/pam\.d/|/libpam\.so")
 _NATURES = {"log": "logs", "cache": "a cache, or temporary files"}
 
 
@@ -52,20 +54,21 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
     files = [file for setup in setups for file in files_of(setup)]
     whole = await asyncio.to_thread(_of_units, found, files, leave)
     pids = [pid for one in found.members for pid in one.pids]
-    idle, extras = list[str](), whole.extras
+    idle, for_people = list[str](), False
     for unit, setup in zip(found.members, setups, strict=True):
         if not unit.pids:
             continue
         alone = not any(_neighbours(processes.accounts(unit.pids), pids))
         named = named_paths.in_files(files_of(setup), templates="@" not in unit.title)
-        logins = any("/pam.d/" in one for one in await packages.contents(setup.packages))
-        as_others = (logins and processes.have_root(unit.pids)) or processes.regain_root(unit.pids)
+        own = [*await packages.contents(setup.packages), *processes.libraries(unit.pids)]
+        logins = any(map(_OF_LOGINS.search, own)) or idle_data.names_homes(files_of(setup))
+        as_others = processes.regain_root(unit.pids) or (logins and processes.have_root(unit.pids))
         idle += await asyncio.to_thread(
             idle_data.of_unit, unit, named, setup.packages, alone=alone, as_others=as_others
         )
-        if as_others:
-            extras = [*extras, *await asyncio.to_thread(list, idle_data.of_people())]
-    return replace(whole, idle=idle, extras=extras)
+        for_people |= as_others
+    people = await asyncio.to_thread(list, idle_data.of_people()) if for_people else []
+    return replace(whole, idle=idle, extras=[*whole.extras, *people])
 
 
 async def pids_of(group: Group, found: Found) -> list[int]:

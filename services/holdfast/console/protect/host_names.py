@@ -12,6 +12,7 @@ from itertools import islice
 import psutil
 
 from holdfast import structs
+from holdfast.console.protect import processes
 from holdfast.console.protect.draft import Found
 from holdfast.kinds.systemd import host_name
 from holdfast.kinds.systemd.section import SystemdResource
@@ -78,10 +79,9 @@ def _given(pids: Iterable[int]) -> str:
 
 def _asks_the_library(pid: int) -> bool:
     """Static programs and those written in Go ask the kernel for the name themselves."""
-    with contextlib.suppress(OSError, ValueError, psutil.Error):
-        mapped = {one.path for one in psutil.Process(pid).memory_maps() if one.path[0] == "/"}
+    with contextlib.suppress(OSError, ValueError):
         program = f"/proc/{pid}/exe"
-        libraries = [one for one in mapped if ".so" in one and os.path.isfile(one)]
+        libraries = list(filter(os.path.isfile, processes.libraries([pid])))
         others = [one for one in libraries if not re.search(r"/libc[.-]", one)]
         if libraries and not _contains(program, _GO):
             return any(_contains(one, b"gethostname\0") for one in (program, *others))

@@ -6,6 +6,7 @@ They move with `--move-data` where nothing speaks against that, and are no reaso
 import contextlib
 import os
 import pwd
+import re
 import stat
 from collections.abc import Iterator, Sequence, Set
 from itertools import islice
@@ -19,6 +20,7 @@ from holdfast.local import mounts, written
 DEPTH, MOST_ENTRIES, MOST_PEOPLE = 5, 100_000, 1000
 STATE = ("/var/lib", "/var/spool", "/var/cache")
 CONTENT = ("/srv", "/var/www", "/var/mail", "/var/opt", "/var/local")
+_AT_HOME = re.compile(r"(?m)^[^#;\n]{0,200}(?:(?:~|%h|\$HOME)/(\w+)|[ =](\w+)/ *$)")
 _NEVER = (*processes.NEVER_DATA, written.LOGS, "/var/lock")
 _PROGRAMS = ("/usr", "/opt", "/boot", "/root", "/snap", "/lib64", "/media", "/var/backups")
 
@@ -75,23 +77,33 @@ def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -
     return found
 
 
+def names_homes(files: Sequence[str]) -> bool:
+    """Whether these settings name a folder that somebody has at home, as `Maildir/` or `~/mail`."""
+    names = set[str]()
+    for file in files:
+        with contextlib.suppress(OSError), open(file, encoding="utf-8", errors="replace") as opened:
+            names.update(map("".join, _AT_HOME.findall(opened.read(named_paths.MOST_BYTES))))
+    return any(os.path.isdir(f"{home}/{name}") for home in _homes() for name in names)
+
+
 def of_people() -> Iterator[Extra]:
     """For a service that acts as others: their mailboxes, home folders and files elsewhere."""
     accounts = {one.pw_uid for one in pwd.getpwall()} - {0}
     for file in written.recently(accounts, 0.0, ["/home", "/var", *_PROGRAMS]).files:
         if file.nature == "data":
             yield Extra(written.folder_of(file.path), "data", file.path)
-    people = (one for one in pwd.getpwall() if one.pw_uid in processes.PEOPLE)
+    for home in (*_homes(), os.path.realpath("/var/mail")):
+        with contextlib.suppress(OSError):
+            names = sorted(name for name in os.listdir(home) if not name.startswith("."))
+            yield from (Extra(home, "data", f"{home}/{name}") for name in names[:1])
+
+
+def _homes() -> list[str]:
+    """Of the people of this host, on its own disks."""
+    homes = (one.pw_dir for one in pwd.getpwall() if one.pw_uid in processes.PEOPLE)
     table = mounts.read()
-    for person in islice(people, MOST_PEOPLE):
-        holder = mounts.holding(table, home := person.pw_dir)
-        with contextlib.suppress(OSError):
-            if holder is not None and holder.type in written.DISKS and home != "/":
-                names = sorted(name for name in os.listdir(home) if not name.startswith("."))
-                yield from (Extra(home, "data", f"{home}/{name}") for name in names[:1])
-        with contextlib.suppress(OSError):
-            if os.path.getsize(mailbox := os.path.realpath(f"/var/mail/{person.pw_name}")):
-                yield Extra(os.path.dirname(mailbox), "data", mailbox)
+    holders = {home: mounts.holding(table, home) for home in islice(homes, MOST_PEOPLE)}
+    return [home for home, on in holders.items() if on and on.type in written.DISKS and home != "/"]
 
 
 def _passable(about: os.stat_result) -> bool:

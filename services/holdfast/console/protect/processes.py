@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
@@ -65,6 +66,16 @@ def have_root(pids: Iterable[int]) -> bool:
             if 0 in process.uids():
                 return True
     return False
+
+
+def libraries(pids: Iterable[int]) -> set[str]:
+    """The shared libraries that these processes have loaded."""
+    found = set[str]()
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            mapped = Path(f"/proc/{pid}/maps").read_text("utf-8", "replace")
+            found.update(re.findall(r"(?m) (/.*\.so[.\d]*)(?: \(deleted\))?$", mapped))
+    return found
 
 
 def regain_root(pids: Iterable[int]) -> bool:

@@ -40,7 +40,7 @@ from holdfast.console.protect.draft import (
     without,
 )
 from holdfast.console.protect.observation import Observation
-from holdfast.console.protect.processes import below, outermost
+from holdfast.console.protect.processes import below, have_root, outermost
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
@@ -225,6 +225,10 @@ async def _with_data(
             "no data folder is found that can be moved: name it with --data, or repeat this while "
             "a client writes. If the service keeps no data, leave --move-data out"
         )
+        if not found.contained and have_root(pids):
+            people = await asyncio.to_thread(list, idle_data.of_people())
+            found = replace(found, extras=[*found.extras, *people])
+            proposed = replace(proposed, draft=replace(draft, found=found))
         undecided = accounting.account(found, [], options.leave).undecided
         explained = undecided and not options.local_data
         return replace(proposed, problems=[*measured.unmovable, *[problem] * (not explained)])
