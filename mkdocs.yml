@@ -141,6 +141,7 @@ nav:
           - Drills: docs/evidence/drills.md
           - docs/evidence/year.md
           - docs/evidence/applications.md
+          - docs/evidence/first-attempts.md
           - docs/evidence/rehearsals.md
           - docs/evidence/causes.md
       - Benchmarks:
@@ -154,6 +155,7 @@ nav:
           - Exports: docs/benchmarks/views.md
           - Failover during a rehearsal: docs/benchmarks/rehearsal.md
           - Pause of a live migration: docs/benchmarks/migration.md
+          - Observing a service: docs/benchmarks/observer.md
           - Idle cost: docs/benchmarks/idle.md
           - Growth: docs/benchmarks/growth.md
       - Contributing:

@@ -116,7 +116,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
 
         beta.run(OTHER_ID + f"echo >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf")
         plan = ("gets /var/lib/postgresql/wal", f"beta has files in {DATA}", "give `--size")
-        site.protect(f"{UNIT} --size 40MiB", 1, "pg_hba.conf differs", *plan)
+        site.protect(f"{UNIT} --size 40MiB --verbose", 1, "pg_hba.conf differs", *plan)
         site.protect(f"{UNIT} --size 900TiB", 1, "are free")
 
         # The first step is undone, and the next attempt uses the volume that it has left.

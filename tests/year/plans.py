@@ -10,7 +10,7 @@ from tests.year.steps import TABLE
 
 FIRST_DAYS = [("deploy", {}), ("protect", {"group": "nginx"}), ("add_database", {})]
 PART = (
-    "move_database; reboot place=alpha slow=false; reboot place=beta slow=false; "
+    "move_database; add_folder; reboot place=alpha slow=false; reboot place=beta slow=false; "
     "room_off order=beta,witness,alpha apart=0 slow=nobody; health; page; try_channel"
 )
 

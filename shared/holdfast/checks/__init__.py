@@ -15,7 +15,7 @@ from holdfast.local.environment import clean_environment
 
 __all__ = ["ActiveCheck", "CheckResult", "Setting", "active", "kind", "run"]
 
-ActiveCheck = TcpCheck | HttpCheck | CommandCheck | databases.DatabaseCheck
+ActiveCheck = TcpCheck | HandshakeCheck | HttpCheck | CommandCheck | databases.DatabaseCheck
 """Every check but `process`, which is watched and not asked."""
 
 

@@ -25,7 +25,7 @@ def test_the_page_and_the_readme_quote_the_stored_results():
 
 def test_an_application_that_failed_or_did_not_run_is_shown_as_such():
     page = results.page({"redis": results.Result(""), "samba": results.Result("power cut")})
-    assert "1 of 8 applications" in page
+    assert "1 of 13 applications" in page
     assert "| Samba | **failed** at: power cut |" in page
     assert "| Postfix | not run |" in page
 

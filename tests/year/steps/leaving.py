@@ -71,7 +71,6 @@ def unprotect(site: Site, group: str) -> None:
         assert runs_there_alone(), f"{unit} does not run after the reboot of {node}"
     if group == "database":
         protect_database(site, host)
-        add_folder(site)
         return
     flags = f"--address {ADDRESSES[group]}/24 --nodes {','.join(nodes)} --local-data --yes"
     site.desk.run(f"{there} protect {unit} {flags}")
