@@ -68,6 +68,7 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
         )
         for_people |= as_others
     people = await asyncio.to_thread(list, idle_data.of_people()) if for_people else []
+    idle = await asyncio.to_thread(idle_data.movable, idle, pids, leave)
     return replace(whole, idle=idle, extras=[*whole.extras, *people])
 
 

@@ -8,7 +8,7 @@ import os
 import pwd
 import re
 import stat
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import islice
 
 from holdfast.console.protect import named_paths, processes
@@ -44,6 +44,8 @@ def of_unit(
     folders = [*paths, *(os.path.dirname(one) for one in paths if not os.path.isdir(one))]
     folders += [one for one in arguments if one.startswith("/etc/")]
     found = [one for one in filter(os.path.isdir, folders) if writable(os.stat(one))]
+    files = (one for one in paths if os.path.isfile(one) and os.stat(one).st_uid in uids)
+    found += [os.path.dirname(one) for one in files if not below(one, _PROGRAMS)]
     if "@" in unit.title:  # the folders above an instance's own also hold other instances
         return [one for one in found if not any(below(own, [one]) for own in unit.written)]
     for top in (*STATE, *CONTENT) if uids and alone else ():
@@ -57,6 +59,23 @@ def of_unit(
         return [*found, *own, *content]
     found += [one for one in own if writable(os.stat(one))]
     return found + [one for one in content if os.stat(one).st_mode & stat.S_IWOTH]
+
+
+def self_configured(
+    found: Found, here: Mapping[str, str], there: Mapping[str, str]
+) -> Iterator[str]:
+    """The folders in /etc in which the service may have made two nodes' settings differ.
+
+    Root may write any file. So for a service of root, only a file counts that a standby lacks.
+    """
+    for file, digest in () if found.contained or "@" in found.title else here.items():
+        if written.is_configuration(file) and not written.is_left_over(file):
+            with contextlib.suppress(OSError):
+                own = {os.stat(one).st_uid for one in (file, os.path.dirname(file))} <= found.uids
+                if own and there.get(file) != digest:
+                    yield os.path.dirname(file)
+                elif not found.uids and file not in there:
+                    yield written.configuration_around(file)
 
 
 def movable(folders: Sequence[str], pids: Sequence[int], leave: Sequence[str]) -> list[str]:

@@ -16,7 +16,6 @@ from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local.file_trees import is_below
 from holdfast.local.listeners import ANY, Listener
 from holdfast.local.mounts import is_shared_storage, within
-from holdfast.local.written import configuration_around, is_configuration, is_left_over
 from holdfast.structs import replace
 from holdfast.wire.surveys import Details, Surveyed
 
@@ -176,16 +175,6 @@ def of_data(
                 )
         elif lacking:
             yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
-
-
-def self_configured(draft: Draft, answers: Answers) -> list[str]:
-    """The folders in /etc with files that a standby lacks: a service of root may write there."""
-    here, *others = (answers[node].details for node in draft.nodes)
-    if here is None or draft.found.uids or draft.found.contained:
-        return []
-    own = (one for one in here.settings if is_configuration(one) and not is_left_over(one))
-    lacking = (one for one in own if any(there and one not in there.settings for there in others))
-    return sorted(set(map(configuration_around, lacking)))
 
 
 def mounting(cluster: ClusterFile, path: str) -> str | None:

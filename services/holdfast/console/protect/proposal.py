@@ -214,9 +214,11 @@ async def _with_data(
     local = [path for path in found.written if path not in _shared(proposed)]
     verb = "measure" if found.contained else "measure-linked"
     pids = [pid for one in found.members for pid in one.pids]
-    idle = [*found.idle, *preflight.self_configured(draft, proposed.answers)]
+    idle, (here, *others) = list[str](), (proposed.answers[n].details for n in draft.nodes)
+    for there in filter(None, others):
+        idle += idle_data.self_configured(found, here.settings if here else {}, there.settings)
     idle = await asyncio.to_thread(idle_data.movable, idle, pids, options.leave)
-    local += [path for path in idle if not preflight.mounting(cluster, path)]
+    local += [path for path in (*found.idle, *idle) if not preflight.mounting(cluster, path)]
     said = await folders.run(Task(store="", paths=local + move.more), verb, *map(str, pids))
     measured = msgspec.json.decode(said, type=Measured)
     used = {path: size for path, size in measured.used.items() if path not in options.leave}
