@@ -45,7 +45,7 @@ def install(site, unit):
 
 def attempt(site, unit):
     """No client writes during `protect`, which is the harder case."""
-    address = site.free_address()
+    address, group = site.free_address(), unit.replace(".", "-")
     code, said = site.alpha.does(
         f"holdfast protect {unit} --move-data --address {address}/24 --yes"
     )
@@ -56,11 +56,11 @@ def attempt(site, unit):
         sys.stdout.write(site.alpha.run(printed[1]))
     client(site, site.alpha, unit, "put", address, "later")
     client(site, site.alpha, unit, "get", address, "later")
-    assert "keeps data in" not in site.holdfast(f"try {unit}")
-    site.holdfast(f"switchover {unit}")
+    assert "keeps data in" not in site.holdfast(f"try {group}")
+    site.holdfast(f"switchover {group}")
     for word in ("earlier", "later"):
         client(site, site.beta, unit, "get", address, word)
-    site.holdfast(f"stop {unit}")
+    site.holdfast(f"stop {group}")
 
 
 @pytest.mark.parametrize("unit", SERVICES)

@@ -38,6 +38,11 @@ LASTS = 2.0
 COMMON = ("/var/lib", "/var/log", "/var/spool", "/var/cache", "/usr/local", "/etc/default")
 """Folders that hold the files of many programs, as do those directly below the root."""
 _LOGINS = re.compile(r"/var/log/([bw]tmp|lastlog|faillog|tallylog).*|/var/lib/(wtmpdb|lastlog)/.*")
+_BOOKKEEPING = re.compile(
+    r"/var/lib/(systemd|dbus|dpkg|apt|ucf|rpm|alternatives|sudo|sss)/.*"
+    r"|/etc/(ld\.so\.cache|resolv\.conf|alternatives/.*)"
+)
+"""The host's own records, which the scripts of a unit may update at each start."""
 _LEFT_OVER = re.compile(r".*(~|\.(bak|old|orig|swp|(dpkg|ucf)-\w+|rpm(new|save|orig)))")
 _OF_THE_HOST = re.compile(
     r"/etc/(holdfast|systemd|ssl|pki|letsencrypt|selinux|alternatives|fonts|ssh/ssh_host_\w+|ld"
@@ -80,6 +85,8 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     """
     *folders, name = PurePosixPath(path).parts
     if _within(path, CACHES) or _CACHE_NAME.fullmatch(name) or _CACHE_FOLDERS & {*folders}:
+        return "cache"
+    if _BOOKKEEPING.fullmatch(path):
         return "cache"
     if _LOGINS.fullmatch(path):
         return "log"

@@ -18,7 +18,7 @@ from tests.benchmarks.machine import facts
 from tests.support.debian import POSTGRESQL
 from tests.support.nats import free_ports
 
-PAIRS_PER_RUN = 40
+PAIRS_PER_RUN, WARM_UP = 40, 12.0
 AS_POSTGRES = f"setpriv --reuid postgres /usr/lib/postgresql/{POSTGRESQL}/bin"
 NGINX = """daemon off; pid pid; events {{}}
 http {{ access_log off; server {{ listen 127.0.0.1:{port}; root .; dav_methods PUT; }} }}"""
@@ -31,6 +31,9 @@ with and without [recovery's observer](../storage.md#data-that-stays-on-a-node),
 order. Its files lie on the observed disk, which is the worse case: files on a volume make no
 events. The loss is the mean over the pairs, with two standard errors. The last column is the part
 of one processor that listing the server's open files takes in addition.
+
+The figures are those of a lasting load, after 12 s of it. Until then the observer may use a
+second of processor time that it has saved up, so a short burst of new files costs more.
 
 | load | requests a second | loss | listing |
 |---|---|---|---|
@@ -96,7 +99,11 @@ def _serving(command):
 
 
 def _row(title, client, observer, watch, pairs):
-    rates = {False: [], True: []}
+    rates, warm = {False: [], True: []}, time.monotonic() + WARM_UP
+    observer.watches = {("", ""): watch}
+    observer.refresh()
+    while time.monotonic() < warm:
+        _run(client)
     for pair in range(pairs):
         for observed in (False, True) if pair % 2 else (True, False):
             observer.watches = {("", ""): watch} if observed else {}

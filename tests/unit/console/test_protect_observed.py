@@ -1,14 +1,17 @@
 """Host names in data, configuration that was read, and the commands that refusals print."""
 
+import os
 import shlex
+from dataclasses import replace
 
 import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from holdfast.console.config import versions
-from holdfast.console.protect import host_names, plan_text, result
+from holdfast.console.protect import host_names, idle_data, plan_text, result
 from holdfast.console.protect.draft import appended, with_keys
+from holdfast.console.protect.observation import of_the_system
 from holdfast.kinds.adoptable import stays_behind, with_command
 from holdfast.kinds.systemd import host_name
 from holdfast.local import written
@@ -56,6 +59,27 @@ def test_the_kept_name_leads_to_this_node_and_all_others_stay(lines, end):
 )
 def test_files_of_the_host_are_never_compared(path):
     assert not written.is_configuration(path)
+
+
+def test_no_write_moves_a_folder_of_the_system_unasked():
+    assert all(map(of_the_system, ["/etc/ssl/certs", "/usr/lib/shop"]))
+    assert written.nature_of("/var/lib/dpkg/alternatives/shop", bytes) == "cache"
+    assert not any(map(of_the_system, ["/etc/shop", "/var/lib/shop", "/home/ann"]))
+
+
+def test_only_a_folder_of_the_service_that_differs_is_taken_for_its_own_work():
+    file = "/etc/apt/apt.conf.d/01autoremove"
+    if not os.path.exists(file):
+        pytest.skip("needs Debian")
+
+    def found(uids, there):
+        service = replace(DRAFT.found, title="db.service", uids=frozenset(uids))
+        return list(idle_data.self_configured(service, {file: "a"}, there))
+
+    owner = os.stat(file).st_uid
+    assert found([owner], {file: "b"}) == [os.path.dirname(file)]
+    assert found([], {}) == ["/etc/apt"]
+    assert found([owner], {file: "a"}) == found([], {file: "b"}) == found([owner + 1], {}) == []
 
 
 def test_all_cures_that_are_options_become_one_command():

@@ -46,7 +46,7 @@ async def propose(
     old, nodes = data.folders, cluster.groups[change.group].nodes
     if (started := notes.read(old.task(), Started)) is None:
         raise change.failed("its folders are not mounted on this host")
-    wanted = outermost([*map(os.path.realpath, paths), *notes.unmounted(old.task())])
+    wanted = outermost(map(os.path.realpath, [*paths, *notes.unmounted(old.task())]))
     if not (new := [path for path in wanted if not below(path, started.mounted)]):
         return Addition()
     if above := [path for path in new if any(below(one, [path]) for one in started.mounted)]:

@@ -56,7 +56,7 @@ def of_unit(
     own = [path for top in STATE for name in names if os.path.isdir(path := f"{top}/{name}")]
     content = [one for one in filter(os.path.isdir, paths) if not below(one, (*STATE, *_PROGRAMS))]
     if as_others or not uids:
-        return [*found, *own, *content]
+        return [*found, *own, *(one for one in content if one != "/var/www")]  # of all sites
     found += [one for one in own if writable(os.stat(one))]
     return found + [one for one in content if os.stat(one).st_mode & stat.S_IWOTH]
 

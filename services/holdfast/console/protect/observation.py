@@ -16,6 +16,13 @@ AT_LEAST = 3.0
 """Seconds, before the plan and after the restart."""
 
 
+def of_the_system(path: str) -> bool:
+    """Whether the host may need a path itself, so that only the operator may move it. Pure."""
+    if below(path, ["/etc"]):
+        return not written.is_configuration(path)
+    return below(path, processes.NEVER_DATA)
+
+
 class Observation:
     """Of a service's units. The mounts of containers are known from their engine."""
 
@@ -31,10 +38,9 @@ class Observation:
     async def added(self, found: Found, leave: Sequence[str]) -> Found:
         """The service with what it was seen to write. Raises HoldfastError."""
         files = await self._files([*found.written, *leave], self._began + AT_LEAST)
-        logs = [
-            Extra(written.around(one), "data", one) for one in files if below(one, [written.LOGS])
-        ]
-        data = [written.folder_of(one, leave) for one in files if not below(one, [written.LOGS])]
+        asked = [one for one in files if below(one, [written.LOGS]) or of_the_system(one)]
+        extras = [Extra(written.around(one), "data", one) for one in asked]
+        data = [written.folder_of(one, leave) for one in files if one not in asked]
         notes = []
         if problem := self._observer.problem:
             notes.append(
@@ -44,7 +50,7 @@ class Observation:
         return replace(
             found,
             written=outermost([*found.written, *data]),
-            extras=[*found.extras, *logs],
+            extras=[*found.extras, *extras],
             notes=[*found.notes, *notes],
         )
 

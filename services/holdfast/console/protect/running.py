@@ -17,7 +17,7 @@ from holdfast.console.protect.draft import Draft, Found
 from holdfast.console.protect.guest import proposal as guests
 from holdfast.console.protect.guest.steps import GuestMove
 from holdfast.console.protect.guest.switching import Switch
-from holdfast.console.protect.observation import Observation
+from holdfast.console.protect.observation import Observation, of_the_system
 from holdfast.console.protect.proposal import GroupOptions, propose
 from holdfast.console.protect.result import conclude
 from holdfast.console.protect.takeover import Takeover, Unreached
@@ -92,7 +92,10 @@ class Run:
         """Move the folders that only the takeover has shown. Whether they have moved."""
         found, named = takeover.draft.found, printable(", ".join(folders))
         self.console.print(f"meanwhile it has also written to {named}", style="bold")
-        if await self._add(takeover, found, folders, []) == 0:
+        if (
+            not any(map(of_the_system, folders))
+            and await self._add(takeover, found, folders, []) == 0
+        ):
             return True
         options = [word for path in folders for word in ("--data", path)]
         command = shlex.join(["holdfast", "protect", found.title, "--move-data", *options])
@@ -101,6 +104,7 @@ class Run:
             style="bold red",
         )
         self.console.print(printable(f"to move that, after any cure above: {command}"))
+        self.console.print("if each node may have its own, give --leave in place of --data")
         return False
 
     async def _amend(self, group: str, found: Found, options: GroupOptions) -> int:
