@@ -15,7 +15,7 @@ from holdfast.console.protect import named_paths, processes
 from holdfast.console.protect.draft import Extra, Found
 from holdfast.console.protect.processes import below
 from holdfast.kinds.folders import inspecting
-from holdfast.local import mounts, written
+from holdfast.local import mounts, proctable, written
 
 DEPTH, MOST_ENTRIES, MOST_PEOPLE = 5, 100_000, 1000
 STATE = ("/var/lib", "/var/spool", "/var/cache")
@@ -107,7 +107,10 @@ def names_homes(files: Sequence[str]) -> bool:
 
 def of_people() -> Iterator[Extra]:
     """For a service that acts as others: their mailboxes, home folders and files elsewhere."""
-    accounts = {one.pw_uid for one in pwd.getpwall()} - {0}
+    # An account with a home below /var, or with a process, is that of another service.
+    running = processes.accounts(proctable.pids())
+    unused = (one for one in pwd.getpwall() if not below(one.pw_dir, ["/var"]))
+    accounts = {one.pw_uid for one in unused} - running - {0}
     for file in written.recently(accounts, 0.0, ["/home", "/var", *_PROGRAMS]).files:
         if file.nature == "data":
             yield Extra(written.folder_of(file.path), "data", file.path)
