@@ -82,7 +82,7 @@ class Return:
             "asyncio": SimpleNamespace(sleep=_sleep, to_thread=lambda *_: _sleep(0.01)),
             "clock": SimpleNamespace(monotonic=lambda: self._current.clock()),
             "ticks": SimpleNamespace(until=float),
-            "notices": SimpleNamespace(ask=self._ask),
+            "notices": SimpleNamespace(ask=self._ask, ASK_WITHIN=rescues.notices.ASK_WITHIN),
         }
         with (
             mock.patch.object(DeciderService, "start", started),
