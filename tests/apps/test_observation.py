@@ -67,7 +67,7 @@ def test_a_later_write_is_reported_with_the_command_that_moves_it(site, apache):
     site.desk.status()
     command = reported("uploads")
     site.alpha.run("systemctl restart holdfast@recovery")
-    site.until("it is still known", lambda: command in said(site, "try apache2"))
+    site.until("it is still known", lambda: command in said(site, "try apache2 --json"))
     with apache.client.writing():
         with apache.step("add the folder"):
             site.alpha.run(f"{command} --yes")
