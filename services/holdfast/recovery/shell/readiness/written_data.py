@@ -106,7 +106,7 @@ class WrittenData:
         self._search_at = self._list_at = 0.0
         try:
             async with asyncio.timeout(within):
-                await self._review()
+                await asyncio.shield(self._review())  # else the writes that it has taken are lost
         except Exception as error:  # as in `run`
             _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             return False
