@@ -11,6 +11,8 @@ from holdfast.local import image
 OWN, HOST = Path("/proc/self/mountinfo"), Path("/proc/1/mountinfo")
 NEW_NAMESPACE = 0x00020000
 NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph")
+OF_VOLUMES = ("/dev/nbd", "/dev/loop", "/dev/drbd", "/dev/holdfast/")
+"""How the source of a mount begins that may lie on a volume."""
 _OCTAL = re.compile(r"\\([0-7]{3})")
 _NETWORK = frozenset({"nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "fuse.glusterfs"})
 

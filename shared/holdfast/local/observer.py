@@ -23,7 +23,6 @@ SHARE, BURST = 0.005, 1.0
 MOST_FOLDERS, FILES_PER_FOLDER, MOST_READ, MOST_REMEMBERED = 512, 4, 512, 4096
 MOST_MARKED, MOST_PARENTS = 2000, 16
 _WRITES = fanotify.CLOSE_WRITE | fanotify.CREATE | fanotify.MOVED_TO
-_OF_VOLUMES = ("/dev/nbd", "/dev/loop", "/dev/drbd", "/dev/holdfast/")
 
 
 @dataclass(eq=False)
@@ -169,7 +168,7 @@ def own_disks(table: Sequence[mounts.Mount], skip: Sequence[str]) -> list[mounts
     """The mounts of the disks that stay with the host, whole file systems first. Pure."""
 
     def stays(one: mounts.Mount) -> bool:
-        passing = one.type == "overlay" or one.source.startswith(_OF_VOLUMES) or one.read_only
+        passing = one.type == "overlay" or one.source.startswith(mounts.OF_VOLUMES) or one.read_only
         elsewhere = is_below(one.point, [*skip, *written.SYSTEM])
         return one.type in written.DISKS and not passing and not elsewhere
 

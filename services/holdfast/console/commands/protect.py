@@ -123,7 +123,7 @@ class Moving:
     """The options for the data of the service."""
 
     move_data: bool = False
-    """Move its local data onto replicated volumes. A service is stopped once; a guest is not."""
+    """Move its local data onto replicated volumes. A service is restarted; a guest is not."""
     data: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
     """With --move-data: a data folder that is not found by itself. May be given several times."""
     size: str | None = None

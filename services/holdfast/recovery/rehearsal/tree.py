@@ -24,7 +24,6 @@ _ON_DISKS = ("ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "jfs")
 _LOCAL = (*_ON_DISKS, "tmpfs", "overlay", "squashfs", "erofs")
 _OF_THE_KERNEL = ("/proc", "/sys", "/dev", "/run", "/boot", "/efi")
 _OF_ENGINES = ("/var/lib/docker", "/var/lib/containers", "/var/lib/kubelet", "/var/lib/lxcfs")
-_OF_VOLUMES = ("/dev/nbd", "/dev/loop", "/dev/drbd", "/dev/holdfast/")
 _NOT_IN_RUN = ("systemd", "holdfast", "user", "log", "udev", "credentials", "docker", "containerd")
 
 
@@ -51,7 +50,7 @@ def chosen(
             continue
         doubtful = (
             one.device in of_groups
-            or (one.type in _ON_DISKS and one.source.startswith(_OF_VOLUMES))
+            or (one.type in _ON_DISKS and one.source.startswith(mounts.OF_VOLUMES))
             or (scripted and one.type != "tmpfs" and not within(point, "/snap"))
         )
         if one.type in _LOCAL and (one.device in of_host or not doubtful):

@@ -100,8 +100,8 @@ class Story:
         self._watcher, self._observer = Watcher(), Observer()
         self.outcome = Outcome()
         self._outages: list[float] = []
+        """For each fault, the seconds for which the client got no answer."""
         self._first_fault = 0
-        """By incident, the seconds for which the client got no answer."""
 
     async def play(self) -> Outcome:
         """The whole story. Raises DemoFailed as soon as a promised event does not come."""
