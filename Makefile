@@ -60,7 +60,7 @@ collected: $(STAMP)
 # While you work: the checks, the scenarios and most unit tests. It leaves out the slow tests, the
 # property-based tests, and the folders whose tests start real programs or build the manual.
 quick: check ## the checks and most pure tests
-	$(BIN)/pytest -q -n 2 --dist loadfile -m 'not slow and not hypothesis' tests/scenarios tests/unit \
+	$(BIN)/pytest -q -n 2 --dist loadfile -m 'not slow and not hypothesis' tests/simulation/scenarios tests/unit \
 		$(addprefix --ignore=tests/unit/,channels ledger monitor tooling)
 
 # The same as `test` beside a busy loop on each processor: a test that fails here depends on timing.

@@ -160,10 +160,10 @@ nav:
           - Growth: docs/benchmarks/growth.md
       - Contributing:
           - The code and its tests: CONTRIBUTING.md
-          - tests/scenarios/README.md
+          - tests/simulation/scenarios/README.md
           - tests/simulation/README.md
-          - tests/model/README.md
-          - tests/apps/README.md
-          - tests/stock/README.md
+          - tests/simulation/model/README.md
+          - tests/system/apps/README.md
+          - tests/system/stock/README.md
           - tests/released/README.md
           - Running benchmarks: tests/benchmarks/README.md

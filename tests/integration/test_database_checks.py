@@ -28,9 +28,9 @@ from tests.support.nats import free_ports
 from tests.support.program import open_folder
 from tests.support.strained import observed, until_failed
 from tests.support.waiting import until
+from tests.system.volumes.tools import need
 from tests.unit.recovery.test_checks import failed, looking
 from tests.unit.recovery.test_checks import process as managed  # noqa: F401
-from tests.volumes.tools import need
 
 POSTGRES = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=Path("/none/x")).parent
 HOST = "127.0.0.1"

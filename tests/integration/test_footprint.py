@@ -16,7 +16,7 @@ from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours
 from tests.support.supervised import supervised
 from tests.support.waiting import until
-from tests.volumes.tools import need, run
+from tests.system.volumes.tools import need, run
 
 pytestmark = pytest.mark.slow
 

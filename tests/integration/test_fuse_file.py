@@ -17,7 +17,7 @@ from holdfast.kinds.volume.attaching.attachments import AttachmentStore
 from holdfast.nbd_protocol import FUSE_SOCKET, OPEN_ENDED
 from tests.support.data_path import DataPath, running
 from tests.support.mounting import Mounted, cleared, need_mounts, own_link
-from tests.volumes.tools import DEADLINE, run
+from tests.system.volumes.tools import DEADLINE, run
 
 SIZE = 16 << 20
 

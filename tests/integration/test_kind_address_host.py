@@ -20,7 +20,7 @@ from holdfast.local.stopping import end
 from tests.support.network_namespace import neighbours as machines
 from tests.support.network_namespace import present
 from tests.support.waiting import until
-from tests.volumes.tools import need, run
+from tests.system.volumes.tools import need, run
 
 pytestmark = [
     pytest.mark.slow,

@@ -22,7 +22,7 @@ from tests.support import replicated
 from tests.support.data_path import DataPath, running
 from tests.support.loop_device import loop_device
 from tests.support.mounting import Mounted, cleared, need_mounts, own_link, unmount
-from tests.volumes.tools import run
+from tests.system.volumes.tools import run
 
 SIZE = 64 << 20
 
@@ -223,7 +223,9 @@ def test_a_new_volume_gets_a_file_system_and_keeps_it(served: DataPath) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("type", ["xfs", "btrfs"])  # ext4 needs CAP_SYS_RESOURCE: see tests/lab
+@pytest.mark.parametrize(
+    "type", ["xfs", "btrfs"]
+)  # ext4 needs CAP_SYS_RESOURCE: see tests/system/lab
 def test_it_grows_with_its_volume_in_use_and_at_a_start(tmp_path: Path, type: str) -> None:
     need_mounts("nbdfuse", "fusermount3", "nbdinfo", f"mkfs.{type}")
     if not supported(type):

@@ -37,8 +37,8 @@ from tests.integration.test_kind_filesystem_troubled import (
 )
 from tests.support import holders as ways
 from tests.support.mounting import Mounted, cleared
+from tests.system.volumes.tools import need, run
 from tests.unit.recovery import test_ability
-from tests.volumes.tools import need, run
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from tests.support.mounting import Mounted
 from tests.support.recovery_host import host
 from tests.support.slow_disk import slow_disk
 from tests.support.waiting import until
-from tests.volumes.tools import run
+from tests.system.volumes.tools import run
 
 pytestmark = pytest.mark.slow
 RATE = 4 << 20

@@ -20,7 +20,7 @@ from holdfast.structs import replace
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.support.waiting import until
-from tests.volumes.tools import need, run
+from tests.system.volumes.tools import need, run
 
 pytestmark = pytest.mark.slow
 

@@ -25,7 +25,7 @@ from tests.support.mounting import Mounted, cleared, need_mounts, own_link
 from tests.support.nats import NatsServer
 from tests.support.recovery_host import Host, host
 from tests.support.waiting import until
-from tests.volumes.tools import run
+from tests.system.volumes.tools import run
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.machines import machines, need
-from tests.lab.system_container import SystemContainer
+from tests.system.lab.machines import machines, need
+from tests.system.lab.system_container import SystemContainer
 
 pytestmark = [pytest.mark.chaos, pytest.mark.timeout(600)]
 PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
@@ -21,4 +21,4 @@ def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> No
     with machines(tmp_path, "alpha", kind=SystemContainer) as (alpha,):
         alpha.boot()
         alpha.run("systemctl start systemd-logind")
-        alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/guest/{tests}", within=500)
+        alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/support/guest/{tests}", within=500)

@@ -15,7 +15,7 @@ from tests.support.cluster import HOSTS, eventually
 from tests.support.cluster_fixture import running
 from tests.support.nats import free_ports
 from tests.support.volume_cluster import VolumeCluster
-from tests.volumes.tools import need
+from tests.system.volumes.tools import need
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

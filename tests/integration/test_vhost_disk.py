@@ -12,7 +12,7 @@ import pytest
 
 from holdfast.kinds.vm.watch import VmWatcher
 from tests.support.waiting import until
-from tests.volumes.tools import need
+from tests.system.volumes.tools import need
 
 READER = bytes.fromhex(
     "31c0 8ed8 8ec0 fb"  # segments at 0, interrupts on

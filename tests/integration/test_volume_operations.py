@@ -162,7 +162,7 @@ async def test_the_page_of_volumes_is_a_session_that_works(cluster: VolumeCluste
     commands = [
         block.replace("copy=beta", f"copy={other}")
         for block in blocks(DOCS / "volumes.md", "sh")
-        if "copy=" in block  # the others need programs that tests/volumes has
+        if "copy=" in block  # the others need programs that tests/system/volumes has
     ]
     began = wall_time()
     async with cluster.observed() as ledger:

@@ -13,7 +13,7 @@ import pytest
 
 from holdfast.timing import PROFILES
 from tests.support.uml import ENDED, MODULES, Guest, booted, module
-from tests.volumes.tools import need
+from tests.system.volumes.tools import need
 
 pytestmark = [pytest.mark.fencing, pytest.mark.timeout(300)]
 TIMING = PROFILES["standard"]

@@ -17,7 +17,7 @@ from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours
 from tests.support.recovery_host import kill_workloads, workloads
 from tests.support.waiting import gone
-from tests.volumes.tools import need, run
+from tests.system.volumes.tools import need, run
 
 ADDRESS = "10.77.0.10"
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import mounts
 from holdfast.local.environment import of_resource
-from tests.volumes.tools import need, need_devices, run
+from tests.system.volumes.tools import need, need_devices, run
 
 WITHIN = 60.0
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from holdfast.kinds.filesystem import tuning
 from tests.support.loop_device import loop_device
 from tests.support.mounting import need_mounts
-from tests.volumes.tools import DEADLINE, run
+from tests.system.volumes.tools import DEADLINE, run
 
 
 @contextlib.contextmanager

@@ -15,10 +15,10 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from tests.benchmarks.cost.loads import LOADS, MIB, SCALE, SECONDS, database
 from tests.benchmarks.machine import facts
 from tests.benchmarks.recording import record
-from tests.postgres.cluster import DatabaseCluster
 from tests.support.cluster_fixture import running
 from tests.support.mounting import Mounted
-from tests.volumes.tools import DEADLINE, run
+from tests.system.postgres.cluster import DatabaseCluster
+from tests.system.volumes.tools import DEADLINE, run
 
 SIZE = 3 << 30
 PAGE = """\

@@ -6,8 +6,8 @@ import os
 import re
 import time
 
-from tests.postgres.database import AS_POSTGRES, BIN
-from tests.volumes.tools import run
+from tests.system.postgres.database import AS_POSTGRES, BIN
+from tests.system.volumes.tools import run
 
 SECONDS, MIB, SCALE = 4, 512, 10
 

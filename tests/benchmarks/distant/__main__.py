@@ -12,11 +12,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from statistics import median
 
-from tests.apps import software
-from tests.apps.disasters import GROUP, Disasters
-from tests.apps.distant_link import MBIT, ROUND_TRIP_MS, behind_link
-from tests.apps.site import opened
 from tests.benchmarks.machine import facts
+from tests.system.apps import software
+from tests.system.apps.disasters import GROUP, Disasters
+from tests.system.apps.distant_link import MBIT, ROUND_TRIP_MS, behind_link
+from tests.system.apps.site import opened
 
 SECONDS, SCALE, FLAP = 12, 10, 3.0
 WITHOUT = "no distant copy"

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from tests.benchmarks.drivers import pgbench
 from tests.benchmarks.machine import facts
-from tests.lab import storages
-from tests.lab.cluster import KEPT
-from tests.lab.machines import SAN
-from tests.lab.shop import opened
+from tests.system.lab import storages
+from tests.system.lab.cluster import KEPT
+from tests.system.lab.machines import SAN
+from tests.system.lab.shop import opened
 
 BASE = "DRBD C"
 LOSSY = storages.drbd("A")

@@ -3,8 +3,8 @@
 import re
 from functools import partial
 
-from tests.lab import shared_disk, storages
-from tests.lab.cluster import KEPT
+from tests.system.lab import shared_disk, storages
+from tests.system.lab.cluster import KEPT
 
 MIB = 192
 """Of the volume: the usual ones of the lab have no room for a database."""

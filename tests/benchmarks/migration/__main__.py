@@ -7,9 +7,9 @@ import tempfile
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.apps import live_guest, migrations
-from tests.apps.site import Site, opened
 from tests.benchmarks.machine import facts
+from tests.system.apps import live_guest, migrations
+from tests.system.apps.site import Site, opened
 
 PAGE = """\
 # The pause of a live migration
@@ -27,7 +27,7 @@ and they take turns.
 
 The median of Holdfast is {ratio:.1f} times that of libvirt alone.
 
-The hosts are [minimal Debian containers](../../tests/apps/README.md) on one machine, installed by
+The hosts are [minimal Debian containers](../../tests/system/apps/README.md) on one machine, installed by
 `holdfast deploy`. The guests are emulated: after a move QEMU translates their code again, on
 processors that all three places share. libvirt alone uses no TLS, and QEMU's default limit for the
 [last pass](../../shared/holdfast/kinds/vm/README.md#limits-of-a-live-migration). Each further

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from tests.benchmarks.machine import facts
 from tests.benchmarks.views.report import Measurement
-from tests.postgres.cluster import GROUP, VOLUME, DatabaseCluster
 from tests.support.cluster import HOSTS, eventually
 from tests.support.cluster_fixture import running
 from tests.support.second_volume import SECOND, add_second_volume, ask, cut
+from tests.system.postgres.cluster import GROUP, VOLUME, DatabaseCluster
 
 SIZE, SCALE, CLIENTS = 2 << 30, 40, 4
 CUTS = 30

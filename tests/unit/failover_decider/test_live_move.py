@@ -12,7 +12,7 @@ from holdfast.ownership import MigrationEnd, OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, OrderReply
 from holdfast.wire.volumes import VolumePulse
-from tests.scenarios.world import ScenarioWorld
+from tests.simulation.scenarios.world import ScenarioWorld
 from tests.support.decider_world import cluster
 
 GUEST = VmResource(domain="g0", live_migration=True, start_timeout=1.0, stop_timeout=1.0)

@@ -7,9 +7,9 @@ from holdfast.events import Draft, EventData
 from holdfast.failover_decider.core.messages import Input
 from holdfast.failover_decider.status.events import publications
 from holdfast.failover_decider.status.summary import ChangeTracker, GroupSummary
-from tests.scenarios import actions
-from tests.scenarios.scenario import FOLDER, read
-from tests.scenarios.world import ScenarioWorld
+from tests.simulation.scenarios import actions
+from tests.simulation.scenarios.scenario import FOLDER, read
+from tests.simulation.scenarios.world import ScenarioWorld
 from tests.support.decider_world import cluster
 from tests.support.listener import Listener, wall
 

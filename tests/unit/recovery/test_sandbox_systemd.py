@@ -1,4 +1,4 @@
-"""What the sandbox's systemd is given. tests/stock boots it under netplan."""
+"""What the sandbox's systemd is given. tests/system/stock boots it under netplan."""
 
 import os
 import resource

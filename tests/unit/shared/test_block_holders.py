@@ -1,4 +1,4 @@
-"""What is built on a disk, from files as in /sys. tests/stock has the real LVM."""
+"""What is built on a disk, from files as in /sys. tests/system/stock has the real LVM."""
 
 import pytest
 

@@ -23,8 +23,8 @@ from holdfast.config.model import CommandCheck, HttpCheck, ProcessResource
 from holdfast.events import Health
 from holdfast.http_client import MAX_BODY
 from holdfast.local.threads import MAX_THREADS, Loop
+from tests.system.volumes.tools import need
 from tests.unit.shared.test_checks import PATIENCE, serving
-from tests.volumes.tools import need
 
 OK, FAILED, UNKNOWN = Health.OK, Health.FAILED, Health.UNKNOWN
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-RUN = Path(__file__).parents[2] / "model" / "run"
+RUN = Path(__file__).parents[2] / "simulation" / "model" / "run"
 WITHIN = 100.0
 
 needs_spin = pytest.mark.skipif(

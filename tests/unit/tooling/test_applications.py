@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.apps import results
-from tests.apps.applications import APPLICATIONS
-from tests.apps.applications.base import payload
-from tests.apps.client import lost
 from tests.support.debian import adapted
 from tests.support.documents import DOCS, ROOT, blocks
+from tests.system.apps import results
+from tests.system.apps.applications import APPLICATIONS
+from tests.system.apps.applications.base import payload
+from tests.system.apps.client import lost
 
 
 @pytest.mark.parametrize("name", APPLICATIONS)

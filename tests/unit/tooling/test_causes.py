@@ -6,9 +6,9 @@ import pytest
 
 from holdfast.diagnosis import Cause
 from holdfast.events.fields import Layer
-from tests.causes import score
-from tests.causes.__main__ import page, stage_of
-from tests.causes.table import FAULTS, HARMLESS, ROWS
+from tests.system.causes import score
+from tests.system.causes.__main__ import page, stage_of
+from tests.system.causes.table import FAULTS, HARMLESS, ROWS
 
 
 def event(name, **data):

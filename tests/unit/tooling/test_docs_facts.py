@@ -21,9 +21,9 @@ from holdfast.console.deploy.machine import SERVICES
 from holdfast.events.severity import CRITICAL
 from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES
-from tests.network.page import page
-from tests.network.runs import read
 from tests.support.documents import DOCS, PAGES, ROOT, blocks
+from tests.system.network.page import page
+from tests.system.network.runs import read
 
 KINDS = ROOT / "shared/holdfast/kinds"
 SYSTEMD = DOCS / "examples/systemd"

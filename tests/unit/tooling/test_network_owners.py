@@ -6,8 +6,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.network.faults import EVERYWHERE, KINDS, LONG, ON_ONE_PATH, STALL, cluster_of, draw
-from tests.network.owners import (
+from tests.system.network.faults import (
+    EVERYWHERE,
+    KINDS,
+    LONG,
+    ON_ONE_PATH,
+    STALL,
+    cluster_of,
+    draw,
+)
+from tests.system.network.owners import (
     Alive,
     Answer,
     Sample,
@@ -19,8 +27,8 @@ from tests.network.owners import (
     together,
     told,
 )
-from tests.network.page import NAMES
-from tests.network.runs import Run, read, summary, table, write
+from tests.system.network.page import NAMES
+from tests.system.network.runs import Run, read, summary, table, write
 
 
 def answers(host: str, pid: int, *at: float, epoch: int = 1) -> list[Sample]:

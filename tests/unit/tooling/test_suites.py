@@ -10,7 +10,7 @@ import pytest
 
 from tests.suites import table
 from tests.suites.results import Results, Run
-from tests.volumes.tools import need
+from tests.system.volumes.tools import need
 
 ROOT = Path(__file__).parents[3]
 TABLE = """

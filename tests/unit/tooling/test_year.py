@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.year import plans
-from tests.year.model import (
+from tests.system.year import plans
+from tests.system.year.model import (
     VOLUME,
     App,
     Disturbs,
@@ -16,7 +16,7 @@ from tests.year.model import (
     restarted,
     unserved,
 )
-from tests.year.steps import TABLE
+from tests.system.year.steps import TABLE
 
 MODEL = Model(version="present", size=384, apps={"app1": App(edition=2)})
 FILE = {

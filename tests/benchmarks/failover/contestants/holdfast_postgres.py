@@ -22,10 +22,10 @@ from tests.benchmarks.failover.node.loops import Loops
 from tests.benchmarks.failover.packages import installed
 from tests.benchmarks.failover.probe import Ask, Probe
 from tests.benchmarks.failover.results import HOST
-from tests.postgres import database
-from tests.postgres.cluster import COMMAND_WITHIN, PROGRAM
 from tests.support.lab import Lab
-from tests.volumes.tools import run
+from tests.system.postgres import database
+from tests.system.postgres.cluster import COMMAND_WITHIN, PROGRAM
+from tests.system.volumes.tools import run
 
 VOLUME = "bench"
 COMMIT_WITHIN = 2.0

@@ -6,7 +6,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.disk import loops
 from tests.benchmarks.failover.contestant import GONE_WITHIN, eventually
 from tests.benchmarks.failover.node.machine import Node
-from tests.volumes.tools import run
+from tests.system.volumes.tools import run
 
 
 class Loops:

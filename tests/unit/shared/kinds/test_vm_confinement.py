@@ -9,8 +9,8 @@ import pytest
 from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.vm import apparmor, clone, clone_files, definition, rehearsal, selinux, tunnel
 from holdfast.kinds.vm.section import VmResource
+from tests.system.volumes.tools import need, run
 from tests.unit.shared.kinds.test_vm_requirements import XML, answering
-from tests.volumes.tools import need, run
 
 __all__ = ["answering"]
 NBD = '<disk><source protocol="nbd"><host socket="{}"/></source></disk>'

@@ -1,0 +1,36 @@
+"""The hosts' proxy for apt. They have no route out, and get nothing but their mirrors' files."""
+
+import contextlib
+import shutil
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from tests.system.apps import software
+from tests.system.lab.machines import OBSERVER
+
+PORT = 3142
+PROXY = f"http://{OBSERVER}:{PORT}"
+
+
+@contextlib.contextmanager
+def proxy(base: Path) -> Iterator[None]:
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self) -> None:
+            file = software.mirrored(base, self.path)
+            self.send_response_only(200 if file else 404)
+            self.send_header("Content-Length", str(file.stat().st_size if file else 0))
+            self.end_headers()
+            if file:
+                with file.open("rb") as content:
+                    shutil.copyfileobj(content, self.wfile)
+
+    with ThreadingHTTPServer((OBSERVER, PORT), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield
+        finally:
+            server.shutdown()

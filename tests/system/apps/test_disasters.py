@@ -1,0 +1,269 @@
+"""Each loss of docs/disaster.md, with its commands, under a client that commits."""
+
+import itertools
+import re
+import shutil
+import time
+from contextlib import closing
+from datetime import datetime
+
+import pytest
+
+from tests.support.collector import Collector
+from tests.system.apps import software
+from tests.system.apps.disasters import ADDRESS, DISTANT_ADDRESS, GROUP, UNIT, Disasters, command
+from tests.system.apps.distant_link import behind_link
+from tests.system.apps.host import DebianHost
+from tests.system.apps.site import opened
+from tests.system.lab.machines import OBSERVER
+
+pytestmark = [
+    pytest.mark.apps,
+    pytest.mark.timeout(2400),
+    pytest.mark.skipif(software.SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
+]
+
+COPY = f"/var/lib/holdfast-volumes/{GROUP}.raw"
+REPLACE = "holdfast replace {} --state /root/shop --yes"
+LOSS = "holdfast.volume.rescue.loss"
+PAGE = """python3 -c 'from urllib.request import urlopen
+print(next(line for line in urlopen("http://127.0.0.1:8470/api/view") if b"gamma" in line))'"""
+LOSE_STORE = (
+    "systemctl stop holdfast-bus; rm -r /var/lib/holdfast-bus/*; systemctl start holdfast-bus"
+)
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory):
+    deb = software.deb(tmp_path_factory.mktemp("deb"))
+    with opened(tmp_path_factory.mktemp("site"), "gamma") as site:
+        yield Disasters(site, deb)
+
+
+@pytest.fixture
+def shop(installed, tmp_path):
+    with installed.in_production():
+        yield installed
+        installed.site.save_journals(tmp_path)
+
+
+def lose_alpha(shop):
+    """And get the service back with the command that `status` names."""
+    shop.destroy(shop.alpha)
+    shop.site.until("a cure", lambda: "holdfast fence confirm alpha" in str(shop.status(shop.beta)))
+    shop.type(shop.beta, "holdfast fence confirm", "")
+    shop.serves()
+    shop.boot("blank", shop.alpha)
+
+
+def recorded(place):
+    lines = place.run("holdfast events --since all").splitlines()
+    return "\n".join(line for line in lines if " operator_request " in line)
+
+
+def interrupted(place, line):
+    """Kill the command later and later, with its ssh, until it gets through."""
+    for seconds in itertools.count(3, 6):
+        code, said = place.does(f"timeout -s KILL {seconds} {line}; true")
+        if code == 0:
+            return
+        assert code == 137 or "another installation is under way" in said, said
+        assert seconds < 200, said
+
+
+def test_alpha_is_lost_and_there_is_a_backup(shop):
+    alpha, beta = shop.alpha, shop.beta
+    lose_alpha(shop)
+    shutil.copy(shop.site.folder / "shop.tar.gz", beta.files / "root")
+    shop.type(beta, "holdfast restore", "")
+    assert "You confirm" in shop.type(beta, "holdfast replace alpha", "--dry-run")
+    alpha.run("test ! -e /etc/holdfast")
+    shop.type(beta, "holdfast replace alpha", "--yes --reason 'burnt out'")
+    assert re.search("root.*replace.*burnt out", recorded(alpha))
+    assert shop.starts(beta) == 1
+    shop.redundant(beta, alpha)
+    beta.boot()
+    shop.healthy(beta)
+    beta.run(f"holdfast switchover {GROUP}")
+    shop.old_machines_do_nothing(alpha)
+    shop.serves()
+
+
+def test_alpha_is_lost_with_all_keys(shop):
+    alpha, beta = shop.alpha, shop.beta
+    lose_alpha(shop)
+    beta.run("rm -r /etc/holdfast/secrets/operator")
+    assert shop.status(beta)["leader"]
+    assert "alpha" in beta.run("holdfast why")
+    assert "The records stay" in shop.type(beta, "holdfast rebuild")
+    assert shop.starts(beta) == 1
+    assert re.search("(?s)fence.*rebuild", recorded(alpha))
+    shop.redundant(beta, alpha)
+
+
+def test_alpha_and_the_witness_are_lost(shop):
+    alpha, beta, witness = shop.cluster
+    code, said = beta.does(f"holdfast rescue {GROUP} --yes")
+    assert (code, "is alive, and led by" in said) == (2, True), said
+    shop.destroy(alpha, witness)
+    view = shop.site.until("no leader", lambda: (now := shop.status(beta)).get("missing") and now)
+    assert view["missing"] == ["alpha", "witness"]
+    assert view["commands"] == [command("disaster.md", "holdfast rescue")]
+    assert "was in sync" in shop.type(beta, "holdfast rescue", "--yes --reason flood")
+    shop.serves()
+    beta.run(f"systemctl kill -s KILL {UNIT}")
+    shop.serves()
+    for end in (lambda: beta.shut_down(within=60), beta.cut_power):
+        end()
+        beta.boot()
+        shop.serves()
+    shop.old_machines_do_nothing(alpha, witness)
+    assert f"beta has rescued {GROUP}" in shop.status(alpha)["wrong"][0]
+
+    shop.boot("blank", alpha, witness)
+    shop.type(beta, "holdfast rebuild", "--yes --reason dry")
+    assert shop.starts(beta) == 2
+    assert re.search("(?s)rescue.*flood.*rebuild.*dry", recorded(alpha))
+    assert "nothing was changed" in shop.type(beta, "holdfast rebuild")
+    shop.redundant(beta, alpha)
+    beta.boot()
+    shop.healthy(beta)
+    shop.old_machines_do_nothing(alpha, witness)
+    assert "beta has rebuilt the cluster" in shop.status(witness)["wrong"][0]
+
+
+def test_old_machines_that_served_unaware_are_taken_back(shop):
+    alpha, beta, witness = shop.cluster
+    shop.destroy(alpha, witness)
+    shop.type(beta, "holdfast rescue")
+    shop.serves()
+    shop.client.address = beta.address()
+    beta.cut_power()
+    shop.boot("old", alpha, witness)
+    shop.site.until("the old data is served", lambda: shop.starts(alpha))
+    beta.boot()
+    shop.site.until("alpha has stopped", lambda: alpha.does(f"systemctl is-active {UNIT}")[0])
+    shop.serves()
+    shop.client.address = ADDRESS
+    shop.type(beta, "holdfast rebuild")
+    alpha.run(f"ls /var/lib/holdfast/storage_replication/{GROUP}/kept.*")
+    shop.redundant(beta, alpha)
+
+
+def test_holdfast_is_broken_everywhere(shop):
+    alpha, beta, _ = shop.cluster
+    units = "holdfast-bus holdfast@{failover_decider,recovery,storage_replication,monitor}"
+    broken = f"systemctl disable {units}; rm -r /etc/holdfast/secrets; sync -f /"
+    shop.site.on_each(lambda one: one.run(broken), shop.cluster)
+    shop.site.on_each(DebianHost.cut_power, shop.cluster)
+    shop.site.on_each(DebianHost.boot, shop.cluster)
+    assert "was the primary" in shop.type(alpha, "holdfast rescue")
+    shop.serves()
+    code, said = beta.does(f"holdfast rescue {GROUP} --yes")
+    assert (code, f"its address {ADDRESS} answers" in said) == (2, True), said
+    shop.type(alpha, "holdfast rebuild")
+    shop.redundant(alpha, beta)
+
+
+def test_two_bus_stores_are_lost(shop):
+    alpha, beta, witness = shop.cluster
+    shop.site.on_each(lambda one: one.run(LOSE_STORE), [beta, witness])
+    shop.type(alpha, "holdfast rebuild --new-records")
+    assert shop.starts(alpha) == 2
+    shop.redundant(alpha, beta)
+
+
+def test_an_address_changes(shop):
+    alpha, beta, _ = shop.cluster
+    beta.run("sed -i /Address=/s,.2/,.7/, /etc/systemd/network/lan.network; networkctl reload")
+    shop.type(alpha, "holdfast replace beta=")
+    assert shop.starts(alpha) == 1
+    beta.run(f"! ls {COPY}.replaced*")
+    shop.redundant(alpha, beta)
+
+
+def test_a_disk_a_store_and_the_witness_are_lost_in_turn(shop):
+    alpha, beta, witness = shop.cluster
+    assert "gets a fresh copy" not in alpha.run(REPLACE.format("beta"))
+    beta.run(f"rm {COPY}")
+    assert "beta gets a fresh copy" in alpha.run(REPLACE.format("beta"))
+    beta.run(f"rm -r /var/lib/holdfast/storage_replication/{GROUP}/* /var/lib/holdfast-bus/*")
+    said = alpha.run(REPLACE.format("beta"))
+    assert f"its old file is now {COPY}.replaced-" in said
+    assert "its nats-server" in said
+    shop.boot("blank", witness)
+    alpha.run(REPLACE.format("witness"))
+    assert shop.starts(alpha) == 1
+    shop.redundant(alpha, beta)
+
+
+def test_a_restart_that_grows_nothing_is_no_success(shop):
+    shop.alpha.run("""mv /usr/sbin/resize2fs /root
+        holdfast config show | sed s/3GiB/4GiB/ >new.toml""")
+    apply = f"holdfast config apply new.toml --yes --restart {GROUP} --timeout 20"
+    code, said = shop.alpha.does(apply)
+    assert (code, "not done after 20 s: growing the file system" in said) == (1, True), said
+    shop.serves()
+
+
+def test_the_commands_are_interrupted(shop):
+    alpha, beta, witness = shop.cluster
+    shop.destroy(alpha, witness)
+    interrupted(beta, f"holdfast rescue {GROUP} --yes")
+    shop.boot("blank", alpha, witness)
+    interrupted(beta, "holdfast rebuild --yes")
+    shop.serves()
+    shop.boot("blank", alpha)
+    interrupted(beta, REPLACE.format("alpha"))
+    assert shop.starts(beta) == 2
+    shop.redundant(beta, alpha)
+
+
+def test_the_main_site_is_lost(shop):
+    alpha, beta, gamma, client = shop.alpha, shop.beta, shop.gamma, shop.client
+    shop.boot("blank", gamma)
+    with behind_link(gamma, shop.site.folder) as link, closing(Collector(OBSERVER)) as collector:
+        beta.run(f"systemctl set-environment OTEL_EXPORTER_OTLP_ENDPOINT={collector.url}")
+        shop.add_second_site()
+        assert re.search(r"would lose the last [1-3] s", alpha.run("holdfast status"))
+        assert "passed" in shop.type(alpha, "holdfast rehearse", "", "second-site.md")
+        for target, address in (("gamma", DISTANT_ADDRESS), ("alpha", ADDRESS)):
+            shop.type(alpha, f"holdfast switchover shop --to {target}", "", "second-site.md")
+            client.address = address
+            shop.serves()
+            alpha.run("holdfast volume status --wait")
+
+        link.cut()
+        cut_at = time.time()
+        alpha.cut_power()
+        shop.serves()
+        shop.site.until("the limit", lambda: "distant-lag-gamma" in str(shop.status(beta)["wrong"]))
+        shown = int(re.search(r"would lose the last (\d+) s", beta.does("holdfast status")[1])[1])
+        assert abs(time.time() - shown - cut_at) < 5
+        assert "a rescue there would lose the last" in beta.run(PAGE)
+        collector.metrics.clear()
+        collector.wait_for_metrics(LOSS, 1, within=30)
+        [point] = next(one for one in collector.metrics if one.name == LOSS).gauge.data_points
+        assert abs(time.time() - point.as_double - cut_at) < 5
+        shop.destroy(*shop.cluster)
+        said = shop.type(gamma, "holdfast rescue")
+        until = datetime.fromisoformat(re.search("every write up to (.+?),", said)[1]).timestamp()
+        assert cut_at - 6 < until <= cut_at
+        client.excuse_since(until)
+        client.address = DISTANT_ADDRESS
+
+        shop.old_machines_do_nothing(*shop.cluster)
+        shop.site.until(
+            "a cure", lambda: f"holdfast start {GROUP}" in str(shop.status(beta)), within=40
+        )
+        link.mend()
+        shop.serves()
+        shop.site.until("they know", lambda: "gamma has rescued" in str(shop.status(beta)["wrong"]))
+        shop.boot("blank", *shop.cluster)
+        shop.type(gamma, "holdfast rebuild")
+        assert shop.starts(gamma) == 3
+        shop.type(
+            gamma, "holdfast switchover shop --to alpha", "--state /root/shop", "second-site.md"
+        )
+        client.address = ADDRESS
+        shop.redundant(alpha, beta)

@@ -1,0 +1,46 @@
+"""The installation on hosts that lack what it needs, and what the other tests expect of a host."""
+
+import sys
+
+import pytest
+
+from tests.system.apps import manual
+from tests.system.apps.site import opened
+
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+
+UNCHANGED = "! ls -d /opt/* /etc/holdfast /var/lib/holdfast* /usr/local/bin/* 2>/dev/null | grep ."
+
+
+def test_deploy_names_what_is_missing_and_the_first_example_fails_over(tmp_path):
+    with opened(tmp_path) as site:
+        site.init()
+        said = site.holdfast("deploy wheels", code=2)
+        assert "alpha, beta, witness: has no Python" in said
+        site.alpha.install(*manual.packages(said))
+        site.on_each(lambda one: one.install("python3"), [site.beta, site.witness])
+        said = site.holdfast("deploy wheels", code=2)
+        assert f"beta, witness: python3.{sys.version_info.minor} cannot make an environment" in said
+        site.on_each(lambda one: one.run(UNCHANGED), site.places)
+        site.on_each(lambda one: one.install(*manual.packages(said)), [site.beta, site.witness])
+        site.holdfast("deploy wheels")
+
+        site.on_each(lambda one: one.install("nginx"), site.hosts)
+        site.on_each(lambda one: one.run("hostname >/var/www/html/index.html"), site.hosts)
+        site.beta.run("systemctl stop nginx")
+        site.desk.run(manual.command("wheels.md", "ssh root@10", {"10.0.0.": "10.9.0."}))
+
+        def served_by():
+            return site.desk.run("curl -s --max-time 2 http://10.9.0.10/", code=None).strip()
+
+        assert served_by() == "alpha"
+        site.alpha.run("echo kept >synced; sync synced .; echo lost >unsynced")
+        site.alpha.cut_power()
+        site.until("beta serves", lambda: served_by() == "beta")
+        site.alpha.boot()
+        assert site.alpha.run("touch unsynced; cat synced unsynced") == "kept\n"
+        site.alpha.run("echo kept >unsynced")
+        site.alpha.shut_down(within=300)
+        site.alpha.boot()
+        assert site.alpha.run("cat unsynced") == "kept\n"
+        site.desk.status()

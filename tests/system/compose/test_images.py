@@ -1,0 +1,34 @@
+"""Exports on machines that run Holdfast in containers."""
+
+import pytest
+
+from tests.support.compose_site import compose_site
+from tests.system.compose.test_hosts import deploy_example, until
+
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
+HOLDFAST = "/usr/local/bin/holdfast"
+
+
+def test_a_standby_without_a_key_exports_through_a_pipe(image, tmp_path):
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        alpha, beta, _ = site.machines.values()
+        client, file = deploy_example(site, image), tmp_path / "shop.tar"
+
+        def piped(reader):
+            return f"timeout 90 bash -o pipefail -c '{HOLDFAST} volume export shop - | {reader}'"
+
+        assert "beta" in beta.shell(f"{HOLDFAST} volume export shop --where")
+        assert "code 1" in alpha.shell(f"{HOLDFAST} volume export shop --where || echo code $?")
+        assert "as root on beta or alpha" in site.desk.run("holdfast volume export shop x", code=2)
+        # The image's first start has just appended to pg_hba.conf, without a sync.
+        alpha.docker("exec", "shop-database", "sync", "-f", "/var/lib/postgresql/data")
+        beta.shell(piped(f"cat > {file}"))
+
+        assert client.ask("drop table t") == ""
+        alpha.shell(f"{HOLDFAST} volume restore shop --from {file} --yes")
+        until(lambda: client.ask("select count(*) from t") == "1", site.logs)
+
+        said = beta.shell(f"{piped('head -c 1 > /dev/null')} || echo code $?")
+        assert "code 124" not in said
+        assert "code" in said
+        until(lambda: "console" not in beta.docker("ps", "--format", "{{.Names}}"), site.logs)

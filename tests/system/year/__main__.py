@@ -1,0 +1,146 @@
+"""Runs the steps against one cluster, and prints the figures."""
+
+import argparse
+import shutil
+import signal
+import statistics
+import sys
+import tempfile
+import time
+import traceback
+from collections import defaultdict
+from pathlib import Path
+
+from holdfast.clock import wall_time
+from tests.support import lab
+from tests.system.year import builds, plans
+from tests.system.year.drawing import Step
+from tests.system.year.site import Site, opened
+from tests.system.year.steps import TABLE, guests
+
+PROGRAMS = {
+    "systemd-nspawn": "systemd-container",
+    "dbus-daemon": "dbus",
+    "sshd": "openssh-server",
+    "ssh": "openssh-client",
+    "nginx": "nginx-light",
+    "pg_createcluster": "postgresql",
+    "rsync": "rsync",
+    "nbdfuse": "libnbd-bin",
+    "fusermount3": "fuse3",
+    "mkfs.xfs": "xfsprogs",
+    "busybox": "busybox",
+    "pgrep": "procps",
+    "tinyproxy": "tinyproxy-bin",
+    **guests.PROGRAMS,
+}
+Times = dict[str, list[tuple[float, float]]]
+"""By kind of step: the seconds that each took, and its longest pause between two writes."""
+
+
+def say(text: str) -> None:
+    print(text, flush=True)  # noqa: T201
+
+
+def take(site: Site, step: Step) -> None:
+    kind, told, began = TABLE[step.name], len(site.outside.notifications), wall_time()
+    site.before, site.model = site.model, step.after
+    kind.act(site, **step.arguments)
+    site.check()
+    if kind.planned and site.before.version != "released":
+        for one in site.outside.notifications[told:]:
+            # A host that was cut off delivers the events of that step when it is back.
+            if one["severitytext"] == "critical" and one["time"] >= began:
+                site.findings.append(f"planned work is notified as critical: {one['text']}")
+
+
+def figures(site: Site, times: Times) -> str:
+    lines = [
+        "| step | times | median s | longest s | longest pause of writes, s |",
+        "|---" * 5 + "|",
+    ]
+    for name, found in sorted(times.items()):
+        took, pauses = zip(*found, strict=True)
+        numbers = (statistics.median(took), max(took), max(pauses))
+        lines.append(f"| {name} | {len(took)} | {' | '.join(f'{n:.1f}' for n in numbers)} |")
+    outside = site.outside
+    return "\n".join(lines) + (
+        f"\n\nacknowledged writes: {len(outside.acknowledged)}, none lost"
+        f"\nboots: {sum(one.boots for one in site.machines.values())}"
+        f"\nhosts switched off: {len(outside.switched_off)}, none of them healthy"
+        f"\nnotifications: {len(outside.notifications)}"
+        f"\ncommands typed from notifications: {', '.join(site.typed) or 'none'}"
+    )
+
+
+def run(steps: list[Step], released: str, title: str, again: str) -> int:
+    versions = {step.after.version for step in steps}
+    software = {one: builds.build(released if one == "released" else one) for one in versions}
+    if "released" in versions:
+        title, again = f"{title}, from {released}", f"{again} RELEASED={released}"
+    folder = Path(tempfile.mkdtemp(prefix="holdfast-year-"))
+    folder.chmod(0o755)
+    if any(step.name == "reinstall_package" for step in steps):
+        shutil.copy(builds.package("nginx"), folder / "nginx.deb")
+    say(f"{title}: {len(steps)} steps, in {folder}")
+    times: Times = defaultdict(list)
+    findings: list[str] = []
+    first, number = time.monotonic(), 0
+    try:
+        with opened(folder, software, steps[0].after) as site:
+            for number, step in enumerate(steps, 1):
+                began, site.outside.longest_pause = time.monotonic(), 0.0
+                say(f"{time.strftime('%T')} {number:3} {step}")
+                take(site, step)
+                for one in dict.fromkeys(site.findings):
+                    findings.append(f"step {number}, {step}: {one}")
+                    say(f"FAULT: {one}")
+                site.findings.clear()
+                # While the operator has the database stopped, nobody expects a write.
+                served = "database" in site.before.running
+                times[step.name].append(
+                    (time.monotonic() - began, site.outside.longest_pause if served else 0.0)
+                )
+            say(f"\n{figures(site, times)}")
+            assert not findings, "\n".join(findings)
+    except (Exception, KeyboardInterrupt):
+        say(f"\n{traceback.format_exc()}")
+        say(f"FAILED: {title}, step {number}, after: {'; '.join(map(str, steps[1:number]))}")
+        say(f"The journals and the operator's session are in {folder}")
+        say(f"Replay: {again.format(number)}")
+        return 1
+    shutil.rmtree(folder)
+    say(f"PASSED: {title}, {len(steps)} steps in {time.monotonic() - first:.0f} s")
+    return 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--steps", type=int, default=100)
+    parser.add_argument("--part", action="store_true", help="the short fixed sequence")
+    parser.add_argument("--only", default="", help="these steps, as printed, between semicolons")
+    parser.add_argument(
+        "--released", choices=builds.RELEASED, default="0.1.0", help="the version to upgrade from"
+    )
+    parser.add_argument("--list", action="store_true", help="print the steps, and run nothing")
+    given = parser.parse_args()
+    if text := plans.PART if given.part else given.only:
+        steps, title, again = plans.typed(text), "fixed steps", f"make year ONLY='{text}'"
+    else:
+        steps, title = plans.year(given.seed, given.steps), f"seed {given.seed}"
+        again = f"make year SEED={given.seed} STEPS={{}}"
+    if steps[-1].after.version != "released":
+        steps.append(Step("acknowledge_losses", {}, steps[-1].after))
+    if given.list:
+        say("\n".join(f"{number:3} {step}" for number, step in enumerate(steps, 1)))
+        return 0
+    missing = [package for program, package in PROGRAMS.items() if not shutil.which(program)]
+    if why := f"install {' '.join(missing)}" if missing else lab.unusable():
+        say(f"cannot run: {why}")
+        return 2
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    return run(steps, given.released, title, again)
+
+
+sys.exit(main())

@@ -1,0 +1,254 @@
+"""The machines, the operator's workstation, and the check that follows each step."""
+
+import contextlib
+import json
+import re
+import shutil
+import subprocess
+import time
+import tomllib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import tomlkit
+
+from holdfast.console.deploy.machine import RELEASES
+from tests.support import lab
+from tests.support.workstation import Workstation
+from tests.system.lab.container_host import ContainerHost
+from tests.system.lab.machines import machines
+from tests.system.year import observer
+from tests.system.year.builds import Build
+from tests.system.year.model import (
+    HOSTS,
+    THIRD,
+    WITNESS,
+    Disturbs,
+    Model,
+    View,
+    exit_code,
+    misconfigured,
+    restarted,
+    unserved,
+    volume_of,
+)
+from tests.system.year.outside import Outside
+
+WITHIN = 120.0
+"""Seconds for the cluster to become what the operator wants."""
+NOTICED_WITHIN = 10.0
+"""Seconds for which `status` may call a cluster healthy whose groups are not served."""
+CLEAR = r"holdfast (node|group) clear \w+"
+"""A year's failures within minutes rightly lead to quarantines, which a person ends."""
+_SERVER = f"""set -e
+cd "$1"
+install {Path(__file__).with_name("fence_year")} usr/sbin/
+# These are of the machine below. `prepare_for_database` gives a host the package's own database.
+rm -rf etc/postgresql/* var/lib/postgresql/* var/log/postgresql/*
+[ $2 != {WITNESS} ] || exit 0
+echo $2 >var/www/html/index.html
+mkdir -p srv/wiki; echo $2 >srv/wiki/index.html
+cat >etc/systemd/system/wiki.service <<END
+[Service]
+ExecStart=busybox httpd -f -p 8080 -h /srv/wiki
+[Install]
+WantedBy=multi-user.target
+END
+sed -i 's/^worker_processes.*/worker_processes 1;/' etc/nginx/nginx.conf
+for app in 1 2 3; do for edition in 1 2; do
+    mkdir -p srv/app$app/$edition; echo $2 $edition >srv/app$app/$edition/index.html
+done; done
+"""
+
+
+class Site:
+    def __init__(
+        self, folder: Path, made: list[ContainerHost], builds: Mapping[str, Build], model: Model
+    ) -> None:
+        self.folder, self.builds = folder, builds
+        self.machines = {one.name: one for one in made}
+        self.desk = Workstation(folder, made[0].namespace)
+        self.outside = Outside(self.machines)
+        self.before = self.model = model
+        """What the operator wanted before the step under way, and wants after it."""
+        self.view = View({}, {}, {}, {}, {})
+        """At the last check."""
+        self.applied = ""
+        """The cluster file that was applied last."""
+        self.findings: list[str] = []
+        """Faults of this step after which the cluster can go on. The run fails at its end."""
+        self.typed: list[str] = []
+        """Commands that notifications named."""
+        self.removed: set[str] = set()
+        """Names of groups that were once removed."""
+        self.database_before_upgrade: Mapping[str, str] = {}
+        self.lost_disks: set[str] = set()
+        self.restored_disks: set[str] = set()
+        """Hosts that went back to a snapshot."""
+        self.acknowledged_disks: set[str] = set()
+        """Places that were in one of these two sets, until the operator acknowledged that."""
+        self._allowed = Disturbs()
+        self._read = 0
+        self.use(model.version)
+
+    def use(self, version: str) -> None:
+        """The workstation gets this version's `holdfast` and wheels."""
+        build = self.builds[version]
+        command, wheels = self.folder / "ssh/holdfast", self.folder / "wheels"
+        for link, target in (command, build.environment / "bin/holdfast"), (wheels, build.wheels):
+            link.unlink(missing_ok=True)
+            link.symlink_to(target)
+
+    def install_system(self, name: str) -> None:
+        """A blank machine with the operator's packages and pages. It is off."""
+        machine = self.machines[name]
+        if machine.boots:
+            self.lost_disks.add(name)
+        machine.new_disk()
+        lab.run("sh", "-c", _SERVER, "sh", str(machine.root), name)
+        for build in self.builds.values():
+            role = "" if name == WITNESS else "-host"
+            machine.read_only[RELEASES / f"{build.release}{role}"] = build.environment
+        (machine.root / RELEASES.relative_to("/")).mkdir(exist_ok=True)
+
+    def boot(self, *names: str) -> None:
+        for name in names:
+            self.machines[name].switch_on()
+        self.booted(*names)
+
+    def booted(self, *names: str) -> None:
+        for name in names:
+            self.machines[name].booted()
+            self.machines[name].run(self.desk.sshd)
+
+    @property
+    def hosts(self) -> list[ContainerHost]:
+        return [self.machines[name] for name in HOSTS]
+
+    def owner(self, group: str) -> ContainerHost:
+        """Where the group ran at the last check."""
+        return self.machines[next(iter(self.view.runs[group]))]
+
+    @property
+    def volume(self) -> str:
+        """The name of the database's volume."""
+        return volume_of(tomllib.loads(self.applied))
+
+    def disturbs(self, **what: Any) -> None:
+        """Until the next check these may be restarted: `groups`, `hosts`, `places`."""
+        more = {key: getattr(self._allowed, key) | set(names) for key, names in what.items()}
+        self._allowed = replace(self._allowed, **more)
+
+    def loses(self, *places: str) -> None:
+        """All that runs on these may be restarted."""
+        self.disturbs(hosts=places, places=places)
+
+    def apply(self, change: Callable[[Any], object], flags: str = "") -> None:
+        """Change the configuration in use, as the manual says."""
+        file = tomlkit.parse(self.desk.run("holdfast config show"))
+        assert file.unwrap() == tomllib.loads(self.applied), "`config show` is not what was applied"
+        change(file)
+        self.applied = tomlkit.dumps(file)
+        (self.folder / "new.toml").write_text(self.applied)
+        self.desk.run(f"holdfast config apply new.toml --yes {flags}")
+
+    def reread(self) -> None:
+        """After a command that writes the configuration itself; the check compares the model."""
+        self.applied = self.desk.run("holdfast config show")
+
+    def until(self, what: str, done: Callable[[], object]) -> None:
+        deadline = time.monotonic() + WITHIN
+        while not done():
+            assert not self.outside.faults, self.outside.faults[0]
+            assert time.monotonic() < deadline, f"after {WITHIN:.0f} s still not: {what}"
+            time.sleep(0.2)
+
+    def check(self, model: Model | None = None, *, person: str = CLEAR) -> None:
+        """Wait until all is as the model says. `person`: the commands that may be needed."""
+        model = model or self.model
+        began = asked = time.monotonic()
+        wrongly_healthy = None
+        while True:
+            assert not self.outside.faults, self.outside.faults[0]
+            view = observer.look(model, self.machines.values(), self.outside, began)
+            down = list(unserved(model, view))
+            wrong = [*down, *misconfigured(model, view, tomllib.loads(self.applied))]
+            now = time.monotonic()
+            # Each `status` costs half a second of a processor that the cluster needs.
+            if not wrong or now - asked > 3:
+                code, status = self.status()
+                asked = time.monotonic()
+                if not wrong and code == exit_code(model):
+                    break
+                wrongly_healthy = (wrongly_healthy or now) if wrong and code == 0 else None
+                assert now - (wrongly_healthy or now) < NOTICED_WITHIN, f"healthy, but {wrong}"
+                wrong.append(f"`status` exits with {code}: {status.get('wrong', status)}")
+                self._obey(person, json.dumps(status))
+            assert now - began < WITHIN, "\n".join(wrong)
+            time.sleep(0.25 if down or view.answers["database"] == "no write" else 0.7)
+        assert not self.outside.faults, self.outside.faults[0]
+        self.findings += restarted(self.view, view, self._allowed)
+        for place in set(model.places) - {model.away}:
+            self.findings += observer.crashes(self.machines[place])
+        if "database" in model.running:
+            assert not (lost := self.outside.lost()), f"acknowledged writes are lost: {lost}"
+        self.view, self._allowed = view, Disturbs()
+
+    def status(self) -> tuple[int, dict[str, Any]]:
+        *lines, code = self.desk.run("holdfast status --json && echo 0 || echo $?").splitlines()
+        said = "\n".join(lines)
+        return int(code), json.loads(said) if said.startswith("{") else {"wrong": said}
+
+    def healthy(self) -> bool:
+        """Whether `status` says so. A quarantine that it asks to end is ended."""
+        code, status = self.status()
+        self._obey(CLEAR, json.dumps(status))
+        return code == 0
+
+    def _obey(self, expected: str, status: str) -> None:
+        """Type a command that a notification named, if `status` still asks for it."""
+        for number, one in enumerate(self.outside.notifications[self._read :], self._read):
+            command = one.get("command") or one["data"].get("command") or ""
+            if re.fullmatch(expected, command) and command in status:
+                assert one["severitytext"] == "critical" or re.fullmatch(CLEAR, command), one
+                self._read = number + 1
+                self.typed.append(command)
+                self.desk.run(command)
+                return
+
+    def keep_journals(self) -> None:
+        told = "".join(json.dumps(one) + "\n" for one in self.outside.notifications)
+        (self.folder / "notifications.jsonl").write_text(told)
+        for command in ("status", "events --since all"):
+            said = self.desk.run(f"timeout 20 holdfast {command}", code=None)
+            (self.folder / command.split()[0]).write_text(said)
+        for name, machine in self.machines.items():
+            if machine.root.exists():
+                self.keep_journal(name)
+
+    def keep_journal(self, name: str) -> None:
+        root = self.machines[name].root
+        with (self.folder / f"{name}.journal").open("a") as file:
+            read = ["journalctl", "--output=short-precise", "--directory", root / "var/log/journal"]
+            subprocess.run(read, stdout=file, stderr=file, timeout=120)
+        for log in (*root.glob("var/lib/holdfast/**/*.log"), *root.glob("var/log/postgresql/*")):
+            shutil.copy(log, self.folder / f"{name}.{log.parent.name}.{log.name}")
+
+
+@contextlib.contextmanager
+def opened(folder: Path, builds: Mapping[str, Build], model: Model) -> Iterator[Site]:
+    """No machine has a disk yet. After a failure the folder has the journals."""
+    with contextlib.ExitStack() as stack:
+        made = stack.enter_context(machines(folder, *HOSTS, WITNESS, THIRD, kind=ContainerHost))
+        for one in made:
+            stack.callback(one.discard)
+        stack.enter_context(lab.inside(made[0].namespace))
+        site = Site(folder, made, builds, model)
+        stack.enter_context(site.outside.running())
+        try:
+            yield site
+        except BaseException:
+            site.keep_journals()
+            raise
