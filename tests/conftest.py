@@ -141,5 +141,5 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
         return (yield)
     finally:
         faulthandler.cancel_dump_traceback_later()
-        if "integration" in item.nodeid.split("/"):
+        if {"integration", "chaos", "fencing"} & set(item.nodeid.split("/")):
             gc.collect()  # a process or socket that was left open fails this test, not a later one

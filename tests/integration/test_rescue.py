@@ -10,10 +10,10 @@ import pytest
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.healthcheck import is_alive
 from holdfast.rescue.mark import SUPERSEDED
-from tests.integration.test_majority_lost import answers
 from tests.support.cluster import HOSTS, SETTLE, RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.waiting import until
+from tests.system.chaos.test_majority_lost import answers
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
 

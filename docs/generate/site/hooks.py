@@ -23,6 +23,7 @@ _PAGES = (
     "services/**/DESIGN.md",
     "shared/holdfast/kinds/*/README.md",
     "tests/*/README.md",
+    "tests/*/*/README.md",
 )
 _SHOWN_BY_BROWSERS = (".md", ".css", ".js", ".json", ".png", ".svg")
 _LINK = re.compile(r"\]\(([^)\s#:]+)[#)]")

@@ -27,8 +27,9 @@ and they take turns.
 
 The median of Holdfast is {ratio:.1f} times that of libvirt alone.
 
-The hosts are [minimal Debian containers](../../tests/system/apps/README.md) on one machine, installed by
-`holdfast deploy`. The guests are emulated: after a move QEMU translates their code again, on
+The hosts are [minimal Debian containers](../../tests/system/apps/README.md) on one machine,
+installed by `holdfast deploy`.
+The guests are emulated: after a move QEMU translates their code again, on
 processors that all three places share. libvirt alone uses no TLS, and QEMU's default limit for the
 [last pass](../../shared/holdfast/kinds/vm/README.md#limits-of-a-live-migration). Each further
 volume of a guest lengthens Holdfast's pause.

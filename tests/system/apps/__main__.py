@@ -7,7 +7,7 @@ install PLACE WORD...  apt-get install
 cut PLACE, boot PLACE  the power
 deploy                 after `up --bare`
 upgrade                `holdfast upgrade` to this checkout as it is now
-python FILE            run a file with the name `site` defined; tests.system.apps.applications is reloaded
+python FILE            run a file with the name `site` defined; the applications are reloaded
 logs, down
 """
 

@@ -111,8 +111,8 @@ the test site: no channel, no watchdog, a slow disk, a busy machine. At the end 
 start on the other host, too.
 
 ## Limits
-- [The hosts](../../tests/system/apps/README.md) are containers that share one kernel and one disk. A power
-  cut loses what was not synced, but tears and reorders no write.
+- [The hosts](../../tests/system/apps/README.md) are containers that share one kernel and one disk.
+  A power cut loses what was not synced, but tears and reorders no write.
 - The data is small, so the times say little about a large database. See
   [how long it is down](../protect.md#how-long-it-is-down).
 - One run gives no spread, and a loaded machine lengthens every time. A client gives a write up

@@ -1,4 +1,4 @@
-"""python -m tests.system.causes [--keep] [STAGE or ROW...]: runs those rows, or all, and scores them.
+"""python -m tests.system.causes [--keep] [STAGE or ROW...]: runs and scores those rows, or all.
 
 A stage is a module with a docstring for the page, a context manager `running(folder)` that yields
 a `Site`, and `INJECTIONS`, a context manager for each of its rows.

@@ -88,8 +88,8 @@ def headline(results):
 _METHOD = """
 `make causes` writes this page. It shows the last run of each row, in a real cluster of two hosts
 and a witness on one machine with two cores. The expected [cause](../causes.md) and action in
-`tests/system/causes/table.py` are model-labelled. They were written down before the rows ran, and the
-product was then corrected against them. So the score shows that these cases work, and does not
+`tests/system/causes/table.py` are model-labelled. They were written down before the rows ran, and
+the product was then corrected against them. So the score shows that these cases work, and does not
 predict the share of real incidents. On an overloaded machine, rows of the stage `kernel` fail.
 A host that runs out of memory sometimes stands still for longer than its lease. The cause is then
 `host_lost`, with the lack of memory only in its reason, and that row is wrong.

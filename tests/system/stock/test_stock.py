@@ -9,8 +9,9 @@ from tests.system.volumes.tools import need
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(5400)]
 COMMAND = (
-    f"cd /{image.LIBRARY}/tests/system/stock && python3 -m pytest -v --tb=short --import-mode=importlib "
-    "--asyncio-mode=auto -o asyncio_default_fixture_loop_scope=function inside.py"
+    f"cd /{image.LIBRARY}/tests/system/stock && python3 -m pytest -v --tb=short "
+    "--import-mode=importlib --asyncio-mode=auto "
+    "-o asyncio_default_fixture_loop_scope=function inside.py"
 )
 
 

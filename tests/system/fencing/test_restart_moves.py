@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from holdfast.console.sandbox.demo.processes import run
-from tests.integration.test_watchdog import Guarded, guarded  # noqa: F401
 from tests.support.cluster import HOSTS
+from tests.system.fencing.test_watchdog import Guarded, guarded  # noqa: F401
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
