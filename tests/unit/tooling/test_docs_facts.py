@@ -21,7 +21,7 @@ from holdfast.console.deploy.machine import SERVICES
 from holdfast.events.severity import CRITICAL
 from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES
-from tests.support.documents import DOCS, PAGES, ROOT, blocks
+from tests.support.documents import DOCS, PAGES, ROOT, anchors, blocks
 from tests.system.network.page import page
 from tests.system.network.runs import read
 
@@ -99,28 +99,47 @@ def _number(cell: str) -> float | str:
 
 
 def test_names_in_the_failure_guide_exist_in_the_code() -> None:
-    code = "\n".join(
-        path.read_text("utf-8")
-        for part in ("services", "shared")
-        for path in (ROOT / part).rglob("*.py")
-    )
+    code = "\n".join(_sources())
     names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
     assert len(names) > 30
     assert not names - set(re.findall(r"\w+", code))
 
 
+def test_pages_that_the_source_names_exist():
+    named = set(re.findall(r"docs/([\w/-]+\.md)(?:#([\w-]+))?", "\n".join(_sources())))
+    assert len(named) > 20
+    assert not {page for page, _ in named if not (DOCS / page).exists()}
+    assert not {(page, one) for page, one in named if one and one not in anchors(DOCS / page)}
+
+
 def test_sections_that_messages_name_exist() -> None:
-    named = {
-        (page, heading)
-        for part in ("services", "shared")
-        for path in (ROOT / part).rglob("*.py")
-        if "docs/" in (source := path.read_text("utf-8"))
-        for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.Constant) and isinstance(node.value, str)
-        for heading, page in re.findall(r"`([A-Z][^`]+)` in docs/([\w-]+\.md)", node.value)
-    }
+    forms = (
+        r'[`"](?P<heading>[A-Z][^`"\n]+)[`"] in docs/(?P<page>[\w/-]+\.md)',
+        r"\(docs/(?P<page>[\w/-]+\.md), (?P<heading>[A-Z][^)\n]+)\)",
+    )
+    messages = _strings(containing="docs/")
+    named = {(one["page"], one["heading"]) for form in forms for one in re.finditer(form, messages)}
     assert len(named) > 5
     assert not {(page, heading) for page, heading in named if f"# {heading}\n" not in _text(page)}
+
+
+def _sources() -> list[str]:
+    return [
+        path.read_text("utf-8")
+        for part in ("services", "shared")
+        for path in (ROOT / part).rglob("*.py")
+    ]
+
+
+def _strings(*, containing: str) -> str:
+    """The string literals of the matching sources. Parsing joins those that span several lines."""
+    return "\n".join(
+        node.value
+        for source in _sources()
+        if containing in source
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    )
 
 
 def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
