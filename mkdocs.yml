@@ -33,7 +33,6 @@ nav:
       - docs/packages.md
       - Fencing: docs/fencing.md
       - Virtual nodes: docs/virtual-nodes.md
-      - docs/wheels.md
       - docs/containers.md
       - docs/manual-setup.md
       - docs/security.md
@@ -44,7 +43,6 @@ nav:
       - A running virtual machine: docs/protect-guest.md
       - docs/applications.md
       - Stop protecting it: docs/unprotect.md
-      - Timers and cron jobs: docs/jobs.md
       - Resources: docs/resources.md
       - Kinds:
           - address: shared/holdfast/kinds/address/README.md
@@ -61,18 +59,14 @@ nav:
       - Storage:
           - Choose a driver: docs/storage.md
           - Replicated volumes: docs/volumes.md
-          - Resyncs: docs/resync.md
-          - Verify and repair: docs/verify.md
           - DRBD: docs/drbd.md
           - SAN: docs/shared-storage.md
           - NAS: docs/nas.md
-          - A shared folder: docs/directory.md
       - Policies: docs/policies.md
       - docs/stops.md
       - Examples:
           - All examples: docs/examples/README.md
           - PostgreSQL: docs/postgresql.md
-          - NFS server: docs/nfs-server.md
   - Operate:
       - docs/status.md
       - docs/web.md
@@ -120,6 +114,11 @@ nav:
       - Contracts: docs/design/contracts.md
       - docs/design/signed-requests.md
       - docs/design/volumes.md
+      - docs/design/kinds.md
+      - Finding data: docs/design/data-search.md
+      - docs/design/virtual-fencing.md
+      - docs/design/disk-space.md
+      - docs/design/packaging.md
       - docs/design/disaster.md
       - Services:
           - console: services/holdfast/console/DESIGN.md

@@ -1,6 +1,6 @@
 """`python packaging/builder.py [--out FOLDER] [--lint] [SYSTEM...]`: Holdfast's deb and rpm.
 
-docs/packages.md says what they contain. Run it with the project's environment; it needs no root.
+docs/design/packaging.md says what they contain. Run it in the project's environment, as any user.
 """
 
 import argparse

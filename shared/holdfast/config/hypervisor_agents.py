@@ -2,7 +2,7 @@
 
 Read from the sources of fence-agents 4.10 to 4.16. Their action `off` succeeds without doing
 anything if the status is off already, so it is worth no more than that status.
-docs/virtual-nodes.md has this table for operators.
+docs/design/virtual-fencing.md explains this table.
 """
 
 from dataclasses import dataclass

@@ -37,7 +37,7 @@ OWN_VALUES = {
     "fence_ipmilan,ip=10.0.9.1,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
     "fence_ipmilan,ip=10.0.9.2,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
 }
-"""All in which this site's `holdfast init` differs from that of docs/wheels.md."""
+"""All in which this site's `holdfast init` differs from that of docs/packages.md."""
 
 
 class Site:
@@ -66,18 +66,18 @@ class Site:
             return list(threads.map(work, places))
 
     def deploy(self) -> str:
-        """Follow docs/wheels.md until the cluster is healthy."""
-        needed = manual.packages(manual.command("wheels.md", "apt-get install"))
+        """Follow docs/packages.md until the cluster is healthy."""
+        needed = manual.packages(manual.command("packages.md", "apt-get install python3"))
         self.on_each(lambda one: one.install(*needed), self.places)
         self.init()
-        return self.desk.run(manual.command("wheels.md", "holdfast deploy wheels"))
+        return self.desk.run(manual.command("packages.md", "holdfast deploy wheels"))
 
     def init(self) -> str:
         """The part of `deploy` that installs the fence agent and describes the cluster."""
         for one in self.places:
             shutil.copy(power.AGENT, one.files / "usr/sbin")
         self._wheels.result()
-        return self.desk.run(manual.command("wheels.md", "holdfast init --name", OWN_VALUES))
+        return self.desk.run(manual.command("packages.md", "holdfast init --name", OWN_VALUES))
 
     def holdfast(self, arguments: str, *, code: int | None = 0) -> str:
         """What the command says on the operator's machine. `code`: how it must end, or None."""

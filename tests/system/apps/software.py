@@ -64,15 +64,15 @@ def mirrored(image: Path, url: str) -> Path | None:
 
 
 def wheels(target: Path) -> None:
-    """Fill the folder `target` as docs/wheels.md does, with Holdfast as it is in this checkout."""
-    build = manual.command("wheels.md", "pip wheel")
+    """Fill the folder `target` as docs/packages.md does, with Holdfast from this checkout."""
+    build = manual.command("packages.md", "pip wheel")
     pinned = [(ROOT / name).read_text() for name in ("pyproject.toml", "constraints.txt")]
     shutil.rmtree(target, ignore_errors=True)
     pip = f"{sys.executable} -m pip --quiet"
     with _made(f"wheels-{_digest(build, sys.version, *pinned)}") as (folder, missing):
         if missing:
             into = {"pip": pip, "--wheel-dir wheels": f"--wheel-dir {target}"}
-            _run("sh", "-c", manual.command("wheels.md", "pip wheel", into))
+            _run("sh", "-c", manual.command("packages.md", "pip wheel", into))
             shutil.copytree(target, folder / "wheels", ignore=shutil.ignore_patterns("holdfast-*"))
             return
         shutil.copytree(folder / "wheels", target)

@@ -28,7 +28,7 @@ def test_deploy_names_what_is_missing_and_the_first_example_fails_over(tmp_path)
         site.on_each(lambda one: one.install("nginx"), site.hosts)
         site.on_each(lambda one: one.run("hostname >/var/www/html/index.html"), site.hosts)
         site.beta.run("systemctl stop nginx")
-        site.desk.run(manual.command("wheels.md", "ssh root@10", {"10.0.0.": "10.9.0."}))
+        site.desk.run(manual.command("packages.md", "ssh root@10", {"10.0.0.": "10.9.0."}))
 
         def served_by():
             return site.desk.run("curl -s --max-time 2 http://10.9.0.10/", code=None).strip()

@@ -1,4 +1,4 @@
-"""After `holdfast protect`: data outside the volume, a standby that differs, and docs/jobs.md."""
+"""After `holdfast protect`: data outside the volume, a standby that differs, and timed jobs."""
 
 import json
 import re
@@ -28,7 +28,7 @@ runuser -u postgres -- psql -c "create tablespace s location '/srv/space'" \\
 NEWER = (
     f"sed -i '/^Package: postgresql-{POSTGRESQL}$/,/^$/s/^Version: .*/&+1/' /var/lib/dpkg/status"
 )
-PAGE = adapted((ROOT / "docs/jobs.md").read_text())
+PAGE = adapted((ROOT / "docs/protect-data.md").read_text())
 
 
 def warnings(site, check):

@@ -91,7 +91,7 @@ async def jobs(found: Found, folders: Sequence[str]) -> list[str]:
         phrases = await jobs_of(units, list(owners(found, [], []).users), data)
     except ActionFailed as error:
         return [f"its timers and cron jobs are not known: {error}"]
-    return [f"{one}, and does not follow the group: see docs/jobs.md" for one in phrases]
+    return [f"{one}, and does not follow the group: see docs/protect-data.md" for one in phrases]
 
 
 def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
