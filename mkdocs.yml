@@ -63,7 +63,6 @@ nav:
           - SAN: docs/shared-storage.md
           - NAS: docs/nas.md
       - Policies: docs/policies.md
-      - docs/stops.md
       - Examples:
           - All examples: docs/examples/README.md
           - PostgreSQL: docs/postgresql.md
@@ -84,17 +83,13 @@ nav:
       - docs/channels.md
       - docs/networks.md
       - Voters: docs/voters.md
-      - docs/operators.md
       - docs/keys.md
       - Tuning: docs/tuning.md
   - Repair:
       - docs/failures.md
+      - docs/failures-storage.md
       - Doctor and bug reports: docs/doctor.md
       - docs/health.md
-      - docs/layers.md
-      - docs/slow-storage.md
-      - docs/hardware.md
-      - docs/replay.md
   - Integrate:
       - docs/subscribe.md
       - docs/metrics.md
@@ -113,6 +108,9 @@ nav:
       - docs/design/invariants.md
       - Contracts: docs/design/contracts.md
       - docs/design/signed-requests.md
+      - docs/design/trust.md
+      - docs/design/timing.md
+      - docs/design/observation.md
       - docs/design/volumes.md
       - docs/design/kinds.md
       - Finding data: docs/design/data-search.md

@@ -22,7 +22,7 @@ _RESPONSES = {
     Response.MOVE_IF_LASTING: "If checks fail for `neighbour_move_after`, the group moves to a "
     "calmer host. If there is none, the resource is restarted 10 s later.",
     Response.REPORT: "Nothing is restarted or moved, unless checks fail for `slow_restart_after`: "
-    "[then](layers.md#a-resource-that-is-slow) the response becomes `restart`.",
+    "[then](health.md#a-resource-that-is-slow) the response becomes `restart`.",
 }
 _TAIL = """
 `report_only` under [`[monitor]`](configuration.md) turns the response of the causes that it lists

@@ -250,14 +250,14 @@ MEANINGS: dict[str, dict[str, str]] = {
         "neighbour_move_after": "how long a noisy neighbour must make checks fail before the "
         "group moves to a calmer host; without it, `slow_restart_after`",
         "slow_restart_after": "how long the checks of a [slow resource]"
-        "(layers.md#a-resource-that-is-slow) may fail before it is restarted whatever the cause; "
-        "without it, 1 min, or 15 min for [slow storage](slow-storage.md)",
+        "(health.md#a-resource-that-is-slow) may fail before it is restarted whatever the cause; "
+        "without it, 1 min, or 15 min for [slow storage](health.md#slow-storage)",
     },
     **notifications.MEANINGS,
     **web.MEANINGS,
     "Audit": {
         "inputs_megabytes": "room on each place for the decider's recorded inputs, the oldest go "
-        "first; [how long that lasts](replay.md#how-much-is-kept); 0: nothing is recorded",
+        "first; [how long that lasts](doctor.md#replay-past-decisions); 0: nothing is recorded",
     },
     **registry.meanings(),
     "Telemetry": {

@@ -22,7 +22,7 @@ from tests.support.nats import MakeServers
 
 SESSION_DEADLINE = 540.0
 STARTED = DOCS / "getting-started.md"
-ELSEWHERE = {"backup.md", "subscribe.md", "volumes.md"}
+ELSEWHERE = {"backup.md", "volumes.md"}
 """Pages whose commands have a test of their own."""
 
 

@@ -1,4 +1,4 @@
-"""What docs/security.md denies to readers, services, operators and strangers, under TLS."""
+"""What docs/design/trust.md denies to readers, services, operators and strangers, under TLS."""
 
 import asyncio
 import contextlib

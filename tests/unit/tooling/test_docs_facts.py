@@ -82,7 +82,8 @@ def _merged(below: dict[str, Any], above: dict[str, Any]) -> dict[str, Any]:
 
 
 def test_the_table_of_profiles_is_that_of_the_code() -> None:
-    rows = re.findall(r"^\| `?([\w ]+)`? \|(.+?)\|(.+?)\|(.+?)\|", _text("tuning.md"), re.MULTILINE)
+    pages = _text("tuning.md") + _text("design/timing.md")
+    rows = re.findall(r"^\| `?([\w ]+)`? \|(.+?)\|(.+?)\|(.+?)\|", pages, re.MULTILINE)
     table = {name: tuple(map(_number, cells)) for name, *cells in rows}
     profiles = [PROFILES[name] for name in ("fast", "standard", "tolerant")]
     for field in msgspec.structs.fields(PROFILES["fast"]):
@@ -100,9 +101,22 @@ def _number(cell: str) -> float | str:
 
 def test_names_in_the_failure_guide_exist_in_the_code() -> None:
     code = "\n".join(_sources())
-    names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
-    assert len(names) > 30
+    names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _troubleshooting()))
+    assert len(names) > 15
     assert not names - set(re.findall(r"\w+", code))
+
+
+def test_messages_that_the_failure_guide_quotes_exist_in_the_code():
+    prose = " ".join(re.sub(r"(?s)```.*?```|`.*?`", "", _troubleshooting()).split())
+    quoted = {part for one in re.findall(r'"(.+?)"', prose) for part in one.split(" ... ")}
+    assert len(quoted) > 15
+    # A long message is written as adjacent string literals.
+    code = re.sub(r'"\n\s*f?"', "", "\n".join(_sources()))
+    assert not {part for part in quoted if part not in code}
+
+
+def _troubleshooting() -> str:
+    return _text("failures.md") + _text("failures-storage.md")
 
 
 def test_pages_that_the_source_names_exist():
@@ -231,9 +245,9 @@ def test_the_manual_lists_the_default_notifications() -> None:
 
 
 def test_whatever_the_trust_model_denies_names_a_test_that_uses_tls():
-    tables = re.findall(r"cannot \| test \|\n\|---\|---\|\n((?:\|.*\n)+)", _text("security.md"))
+    tables = re.findall(r"cannot \| test \|\n\|---\|---\|\n((?:\|.*\n)+)", _text("design/trust.md"))
     assert len(tables) == 6
     for row in "".join(tables).splitlines():
-        files = re.findall(r"\(\.\./(tests/\S+\.py)\)", row)
+        files = re.findall(r"\(\.\./\.\./(tests/\S+\.py)\)", row)
         assert files, row
         assert all("tls=True" in (ROOT / one).read_text() for one in files), row

@@ -1,4 +1,4 @@
-"""Keys that are given, replaced and taken back, as docs/keys.md and docs/operators.md describe."""
+"""Keys that are given, replaced and taken back, as docs/keys.md describes."""
 
 import json
 from dataclasses import replace
