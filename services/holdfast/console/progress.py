@@ -44,7 +44,7 @@ class Progress:
         now: Callable[[], float] = clock.monotonic,
     ) -> None:
         self._title, self._total, self._steps, self._now = title, total, steps, now
-        self._console = console or Console(stderr=True, highlight=False, soft_wrap=True)
+        self._console = console or Console(stderr=True, soft_wrap=True)
         self._samples: deque[tuple[float, int]] = deque(maxlen=int(RATE_OVER / _SAMPLE_EVERY))
         self._printed_at, self._note = now(), ""
         one_line = Column(no_wrap=True, overflow="ellipsis", ratio=1)

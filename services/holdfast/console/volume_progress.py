@@ -1,12 +1,14 @@
-"""Follows a resync or a comparison of a volume to its end, and shows its progress."""
+"""Sends a request about a volume, and follows its resync or comparison to the end."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
 
 from holdfast.bus.bus import Bus
 from holdfast.client import volume_view
-from holdfast.client.leader import status_where
-from holdfast.clock import monotonic
+from holdfast.client.leader import read_status, status_where
+from holdfast.client.terminal import report
+from holdfast.client.volumes import ask_storage
+from holdfast.console.frame.endings import Refusal
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope
@@ -15,16 +17,27 @@ from holdfast.events.envelope import decode_envelope
 from holdfast.events.storage import VolumeRepaired, VolumeVerified, VolumeVerifyCut
 from holdfast.history.feed import Live
 from holdfast.local.stopping import end
-from holdfast.wire.volumes import Comparing, VolumeStatus
+from holdfast.wire import StatusReply
+from holdfast.wire.volumes import Comparing, VolumeRequest, VolumeStatus
 
-POLL = 0.5
 STALLED_AFTER = 60.0
 """Seconds without progress after which nothing is waited for. The work itself has no limit."""
 Look = Callable[[list[VolumeStatus]], list[Comparing] | None]
 """The work that is under way, by the status of all copies; None: it is done."""
 
 
-async def until_in_sync(bus: Bus, volume: str | None, node: str | None = None) -> bool:
+async def carry_out(bus: Bus, node: str, request: VolumeRequest) -> None:
+    """Ask a node's storage service, and print its answer. Raises Refusal."""
+    answer = await ask_storage(bus, node, request)
+    if not answer.ok:
+        raise Refusal(answer.text)
+    report(f"{request.volume}: {answer.text}")
+    report(f"incident {answer.incident}", "dim")
+
+
+async def until_in_sync(
+    bus: Bus, volume: str | None, node: str | None = None, timeout: float = STALLED_AFTER
+) -> bool:
     """Wait for one copy, all of a volume, or all. False: the resync stands still."""
 
     def look(copies: list[VolumeStatus]) -> list[Comparing] | None:
@@ -35,15 +48,21 @@ async def until_in_sync(bus: Bus, volume: str | None, node: str | None = None) -
             return None
         return [one.resync for one in seen if one and one.resync]
 
-    return await _follow(bus, f"resync of {volume or 'all volumes'}", look)
+    return await _follow(bus, f"resync of {volume or 'all volumes'}", look, timeout)
 
 
 async def compare(
-    bus: Bus, volume: str, nodes: list[str], begin: Callable[[], Awaitable[int]], *, repair: bool
+    bus: Bus,
+    volume: str,
+    nodes: list[str],
+    begin: Callable[[], Awaitable[None]],
+    *,
+    repair: bool,
+    timeout: float = STALLED_AFTER,
 ) -> list[Envelope]:
     """Begin a comparison of these copies, or a repair. Returns the events with its results.
 
-    `begin` asks for it, and returns an exit code. There are no events if it was refused.
+    `begin` asks for it. `timeout` begins anew with each progress.
     """
 
     def look(copies: list[VolumeStatus]) -> list[Comparing] | None:
@@ -55,15 +74,14 @@ async def compare(
 
     live = Live(bus)
     await live.open()
-    if await begin():
-        return []
+    await begin()
     listening = asyncio.create_task(_results(live, volume, set(nodes), repair=repair))
     try:
-        if await _follow(bus, f"comparing {volume} on {', '.join(nodes)}", look):
+        if await _follow(bus, f"comparing {volume} on {', '.join(nodes)}", look, timeout):
             return listening.result()
     finally:
         await end(listening)
-    problem = f"no progress and no result for {STALLED_AFTER:g} s"
+    problem = f"no progress and no result for {timeout:g} s"
     cure = (
         "see `holdfast volume status` and `holdfast events`; after a move or a restart, repeat it"
     )
@@ -89,18 +107,17 @@ async def _results(live: Live, volume: str, left: set[str], *, repair: bool) -> 
     return events
 
 
-async def _follow(bus: Bus, title: str, look: Look) -> bool:
-    done, moved_at = 0, monotonic()
+async def _follow(bus: Bus, title: str, look: Look, timeout: float) -> bool:
+    done = 0
+
+    def ended(status: StatusReply) -> bool:
+        nonlocal done
+        if work := look(status.volumes):
+            done = sum(one.done for one in work)
+            left = max((one.eta for one in work if one.eta is not None), default=None)
+            progress.update(done, sum(one.total for one in work), left=left)
+        return work is None
+
+    await read_status(bus, timeout, brief=True)
     with Progress(title) as progress:
-        while status := await status_where(bus, lambda _: True, STALLED_AFTER):
-            work = look(status.volumes)
-            if work is None:
-                return True
-            if work and (now := sum(one.done for one in work)) != done:
-                done, moved_at = now, monotonic()
-                left = max((one.eta for one in work if one.eta is not None), default=None)
-                progress.update(done, sum(one.total for one in work), left=left)
-            if monotonic() - moved_at > STALLED_AFTER:
-                break
-            await asyncio.sleep(POLL)
-    return False
+        return await status_where(bus, ended, timeout, lambda _: done, brief=True) is not None

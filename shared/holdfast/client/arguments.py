@@ -10,6 +10,7 @@ from holdfast.parsing.durations import in_seconds
 from holdfast.parsing.times import moment
 
 LONGEST_REASON = 200
+LONGEST_MAINTENANCE = 31 * 86_400
 
 
 def duration(text: str, option: str, longest: float) -> float:
@@ -76,3 +77,6 @@ def _reason(_: Any, tokens: Any) -> str:
 
 
 Reason = Annotated[str, Parameter(converter=_reason)]
+For = Annotated[str, Parameter(name="--for")]
+Yes = Annotated[bool, Parameter(name=["--yes", "-y"], help="Do not ask for a confirmation.")]
+DryRun = Annotated[bool, Parameter(help="Show the plan, and change nothing.")]

@@ -5,7 +5,7 @@ import contextlib
 import os
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -217,6 +217,16 @@ class Which:
 
 DEFAULT_CLUSTER = Which()
 """The cluster that was started from the usual folder."""
+
+
+@contextlib.asynccontextmanager
+async def connected(where: Which | Target) -> AsyncIterator[Bus]:
+    """The cluster's bus for the length of a block. Raises HoldfastError."""
+    bus = await where.connect()
+    try:
+        yield bus
+    finally:
+        await bus.close()
 
 
 def this_place() -> dict[str, str]:

@@ -56,7 +56,7 @@ async def run(
 
 async def predict(bus: Bus, cluster: ClusterFile, text: bytes, timeout: float) -> dict[str, Any]:
     """What would happen if this cluster file were applied. Raises HoldfastError."""
-    snapshots = await read_snapshots(bus, cluster, Console(highlight=False, stderr=True))
+    snapshots = await read_snapshots(bus, cluster, Console(stderr=True))
     with tempfile.NamedTemporaryFile(suffix=".toml") as file:  # nobody else may read it
         file.write(text)
         file.flush()

@@ -4,19 +4,19 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 
 import msgspec
-from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import migrations
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import kills
 from holdfast.client.groups import request_and_wait, waiting
-from holdfast.client.leader import LEADER_WITHIN, status_where, store_override
-from holdfast.client.terminal import Console
+from holdfast.client.leader import LEADER_WITHIN, read_status, status_where, store_override
+from holdfast.client.terminal import report
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.local.stopping import end
 from holdfast.ownership import MigrationEnd
+from holdfast.structs import replace
 from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
 
 MOST_STEPS = 200
@@ -29,6 +29,7 @@ class Drained(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     empty: bool
     incident: str | None
+    changed: bool = False
     moved: dict[str, str] = {}
     left: dict[str, str] = {}
     problem: str = ""
@@ -80,7 +81,7 @@ async def empty(
         if group.phase != "active":
             return group.reason or f"it is {group.phase}"
         if not quiet:
-            Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
+            report(f"{group.group} is to leave {node}")
         wanted = GroupRequest(
             action="switchover",
             group=group.group,
@@ -93,7 +94,8 @@ async def empty(
         except Unreachable:
             return None
 
-    return await _emptied(bus, node, move, parallel, timeout, kept["incident"])
+    drained = await _emptied(bus, node, move, parallel, timeout, kept["incident"])
+    return replace(drained, changed=bool(kept["changed"] or drained.moved or drained.left))
 
 
 async def _emptied(
@@ -148,7 +150,9 @@ async def _emptied(
 
     # One that follows another group leaves by itself, and may be on its way still.
     last = await status_where(bus, arrived, timeout, advance, brief=True)
-    return outcome_of(last or await _status(bus), node, incident, why)
+    return outcome_of(
+        last or await read_status(bus, LEADER_WITHIN, brief=True), node, incident, why
+    )
 
 
 def groups_on(status: StatusReply, node: str) -> list[GroupStatus]:
@@ -205,21 +209,9 @@ def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, 
     )
 
 
-async def _status(bus: Bus) -> StatusReply:
-    """Raises Unreachable."""
-    status = await status_where(bus, lambda _: True, LEADER_WITHIN, brief=True)
-    if status is None:
-        raise Unreachable(
-            "no decider answered",
-            place="ha.admin.decider",
-            cure="check `holdfast status` for a leader",
-        )
-    return status
-
-
 async def status_with(bus: Bus, node: str) -> StatusReply:
     """The brief status of a cluster that has this host. Raises HoldfastError."""
-    status = await _status(bus)
+    status = await read_status(bus, LEADER_WITHIN, brief=True)
     names = [one.node for one in status.nodes]
     if node not in names:
         raise HoldfastError(

@@ -1,16 +1,17 @@
 """Requests to start, stop or move a group, now or later, followed until they have an outcome."""
 
+import getpass
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from typing import Literal
 
 import msgspec
-from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.client import migrations
 from holdfast.client.findings import describe_switchover, kills
-from holdfast.client.leader import ask_with_retries, status_where
-from holdfast.client.terminal import Console
+from holdfast.client.leader import ask_with_retries, has, read_status, status_where
+from holdfast.client.terminal import report
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import future_time
@@ -93,6 +94,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     """How a request ended. Without a phase: it was refused, or its end was not seen."""
 
     done: bool
+    changed: bool = True
     incident: str | None = None
     phase: str = ""
     owner: str | None = None
@@ -108,13 +110,18 @@ async def request_and_wait(
 
     `itself`: a refusal is none if the group is on its way already, as a held one may be.
     """
-    reply = await ask_with_retries(bus, request, timeout)
+    reply = await _begin(bus, request, timeout)
+    if isinstance(reply, GroupStatus):
+        reason = "" if itself else "nothing is changed"
+        return Outcome(
+            done=True, changed=itself, phase=reply.phase, owner=reply.owner, reason=reason
+        )
     if isinstance(reply, Refused):
         if not (itself and await _under_way(bus, request)):
-            return Outcome(done=False, reason=f"refused: {reply.reason}")
+            return Outcome(done=False, changed=False, reason=f"refused: {reply.reason}")
         reply = Begun(incident="", target=request.target)
     elif not quiet:
-        Console(highlight=False).print(f"[dim]incident {reply.incident}[/]")
+        report(f"incident {reply.incident}", "dim")
 
     def of(status: StatusReply) -> GroupStatus | None:
         return next((found for found in status.groups if found.group == request.group), None)
@@ -126,7 +133,7 @@ async def request_and_wait(
         nonlocal waits
         text = progress.update(status, monotonic())
         if text and not quiet:
-            Console(highlight=False).print(f"[dim]{escape(text)}[/]")
+            report(f"{text}", "dim")
         waits = text or waits
         found = of(status)
         return found is not None and not waiting(found)
@@ -145,6 +152,57 @@ async def request_and_wait(
         reasons = "; ".join(filter(None, [lost, outcome.reason]))
         return msgspec.structs.replace(outcome, done=False, reason=reasons)
     return outcome
+
+
+async def _begin(bus: Bus, request: GroupRequest, timeout: float) -> Begun | Refused | GroupStatus:
+    """The leader's answer, or the group if it is as requested.
+
+    A refusal during a move says nothing yet: the move may be that of an earlier, equal request, or
+    the failover from a host that has just died. The request is then judged after the move.
+    """
+    before = await read_status(bus, brief=True)
+    if group := as_requested(before, request):
+        return group
+    reply = await ask_with_retries(bus, request, timeout)
+    if isinstance(reply, Begun) or (request.action == "switchover" and not request.target):
+        return reply  # without a target, a second try would move the group back
+    after: StatusReply | None = await read_status(bus, brief=True)
+    if moved := any(one and _moves(one, request) for one in (before, after)):
+        after = await status_where(bus, lambda now: not _moves(now, request), timeout, brief=True)
+    if after and (group := as_requested(after, request)):
+        return group
+    return await ask_with_retries(bus, request, timeout) if moved and after else reply
+
+
+def as_requested(status: StatusReply, request: GroupRequest) -> GroupStatus | None:
+    """The group, if the request would change nothing. Pure."""
+    group = next((one for one in status.groups if one.group == request.group), None)
+    if group is None or status.loading or group.command:
+        return None
+    if request.action == "stop":
+        return group if stopped(group) else None
+    there = group.owner == request.target or (request.action == "start" and not request.target)
+    return group if there and group.runs and _owner_lives(status, group) else None
+
+
+def stopped(group: GroupStatus) -> bool:
+    """Whether an operator's stop is complete and stored."""
+    return group.owner is None and group.stopped_by_operator and not group.storing
+
+
+def _owner_lives(status: StatusReply, group: GroupStatus) -> bool:
+    return any(one.node == group.owner and one.state == "alive" for one in status.nodes)
+
+
+def _moves(status: StatusReply, request: GroupRequest) -> bool:
+    """Whether the group is about to come to rest without a person."""
+    group = next((one for one in status.groups if one.group == request.group), None)
+    if group is None or group.command:
+        return False
+    if group.migration:
+        return group.migration.target == request.target
+    doubted = {one.node for one in status.nodes if one.state != "alive" and one.lease_valid}
+    return group.storing or group.phase in _WAITS or group.owner in doubted
 
 
 def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:
@@ -204,13 +262,13 @@ def due_time(text: str, now: datetime) -> float:
     )
 
 
-async def store_schedule(
-    bus: Bus, request: ScheduleRequest, timeout: float
-) -> tuple[str | None, str]:
-    """Ask, and wait until it is stored: its incident (None if it is not), and a sentence."""
+async def store_schedule(bus: Bus, request: ScheduleRequest, timeout: float) -> Outcome:
+    """Ask, and wait until the request is stored. The outcome's reason is a sentence."""
+    before = await read_status(bus, brief=True)
     reply = await ask_with_retries(bus, request, timeout)
     if isinstance(reply, Refused):
-        return None, f"refused: {reply.reason}"
+        done = reply.needless and has(before, "group", request.group)
+        return Outcome(done=done, changed=False, reason="refused: " * (not done) + reply.reason)
     wanted = [] if request.at is None else [reply.incident]
 
     def of_group(status: StatusReply) -> list[ScheduledStatus]:
@@ -221,7 +279,26 @@ async def store_schedule(
 
     status = await status_where(bus, stored, timeout)
     if status is None:
-        return None, f"not seen to be stored within {timeout:.0f} s: see `holdfast status`"
-    if request.at is None:
-        return reply.incident, f"the switchover of {request.group} is cancelled"
-    return reply.incident, describe_switchover(of_group(status)[0])
+        late = f"not seen to be stored within {timeout:.0f} s: see `holdfast status`"
+        return Outcome(done=False, reason=late)
+    old, new = ([(s.at, s.target, s.offline) for s in of_group(one)] for one in (before, status))
+    cancelled = f"the switchover of {request.group} is cancelled"
+    text = describe_switchover(of_group(status)[0]) if new else cancelled
+    return Outcome(done=True, changed=old != new, incident=reply.incident, reason=text)
+
+
+def show(group: str, outcome: Outcome) -> None:
+    """Print the outcome for people."""
+    where = f" on {outcome.owner}" if outcome.owner else ""
+    state = outcome.phase and f"{group} is {outcome.phase}{where}"
+    report(
+        ": ".join(filter(None, [state, outcome.reason])), "green" if outcome.done else "bold red"
+    )
+
+
+def order(
+    action: Literal["switchover", "stop", "start"], group: str, target: str | None, reason: str
+) -> GroupRequest:
+    """A request in the name of this user."""
+    who = getpass.getuser()
+    return GroupRequest(action=action, group=group, target=target, operator=who, reason=reason)

@@ -4,6 +4,7 @@ import asyncio
 import getpass
 from collections.abc import Callable
 from typing import Any
+from weakref import WeakSet
 
 from nats.errors import NoRespondersError
 
@@ -39,6 +40,9 @@ LEADER_WITHIN = 15.0
 """Seconds; longer than an election takes."""
 TAKE_OVER_TIMEOUT = 15.0
 STORED_WITHIN = 30.0
+CERTAIN_WITHIN = 6.0
+"""Seconds; longer than a dead node passes for alive in the slowest profile."""
+_asked_before: WeakSet[Bus] = WeakSet()
 
 
 async def ask(
@@ -120,7 +124,26 @@ async def read_status(
     """What the leading decider sees. Raises Unreachable.
 
     A change of leader is waited out: the last question is asked `wait` seconds from now at most.
+    A connection's first status also waits until the leader has heard each node anew, or misses it:
+    a node that died just before the command would pass for alive.
     """
+    began, first = monotonic(), bus not in _asked_before
+    status = await _any_status(bus, wait, brief=brief)
+    _asked_before.add(bus)
+    asked, deadline = began, monotonic() + min(wait, CERTAIN_WITHIN)
+    while first and not _certain(status, asked - began) and monotonic() < deadline:
+        await asyncio.sleep(FIRST_POLL + (monotonic() - began) / 8)
+        asked = monotonic()
+        status = await _any_status(bus, wait, brief=brief)
+    return status
+
+
+def _certain(status: StatusReply, waited: float) -> bool:
+    doubtful = (one for one in status.nodes if one.boot and one.state in ("alive", "unseen"))
+    return not status.loading and all(one.silent_for <= waited for one in doubtful)
+
+
+async def _any_status(bus: Bus, wait: float, *, brief: bool) -> StatusReply:
     deadline = monotonic() + wait
     while True:
         try:
@@ -145,18 +168,19 @@ def _silence(error: BusError) -> str:
     return "none leads, or the bus is silent" if isinstance(error, BusTimeout) else error.problem
 
 
-async def hand_over(bus: Bus, place: str) -> None:
-    """Returns when that place leads. Raises HoldfastError."""
-    deadline = monotonic() + TAKE_OVER_TIMEOUT
+async def hand_over(bus: Bus, place: str, timeout: float = TAKE_OVER_TIMEOUT) -> bool:
+    """Make that place lead. False if it has led before. Raises HoldfastError."""
+    deadline, asked = monotonic() + timeout, False
     request = LeadRequest(place=place, operator=getpass.getuser())
     while monotonic() < deadline:
         leader = await _leader(bus)
         if leader == place:
-            return
+            return asked
         if leader is not None:
+            asked = True
             await _request_lead(bus, request)
     raise HoldfastError(
-        f"it did not take the leadership within {TAKE_OVER_TIMEOUT:.0f} s",
+        f"it did not take the leadership within {timeout:.0f} s",
         place=place,
         cure="does its failover_decider run, and does it hear a majority of the voters?",
     )
@@ -184,14 +208,20 @@ async def _request_lead(bus: Bus, request: LeadRequest) -> None:
         raise HoldfastError(reply.reason, place=request.place, cure=cure)
 
 
-async def store_override(bus: Bus, request: MaintenanceRequest | ClearRequest) -> dict[str, Any]:
+async def store_override(
+    bus: Bus, request: MaintenanceRequest | ClearRequest, timeout: float = STORED_WITHIN
+) -> dict[str, Any]:
     """Ask, and wait until it is stored, for only then it counts."""
-    reply = await ask_with_retries(bus, request, STORED_WITHIN)
+    before = await read_status(bus, brief=True)
+    reply = await ask_with_retries(bus, request, timeout)
     if isinstance(reply, Refused):
-        return {"done": False, "incident": None, "reason": reply.reason}
+        known = has(before, request.scope, request.name)
+        done = known and reply.needless
+        reason = reply.reason if known else f"there is no {request.scope} {request.name}"
+        return {"done": done, "changed": False, "incident": None, "reason": reason}
     begins = isinstance(request, MaintenanceRequest) and request.action == "on"
     network = isinstance(request, MaintenanceRequest) and request.network
-    late = f"not stored within {STORED_WITHIN:.0f} s; check `holdfast maintenance list`"
+    late = f"not stored within {timeout:.0f} s; check `holdfast maintenance list`"
 
     def shown(status: StatusReply) -> bool:
         nonlocal late
@@ -204,9 +234,24 @@ async def store_override(bus: Bus, request: MaintenanceRequest | ClearRequest) -
         found = [m.incident for m in status.marks if (m.kind, m.scope, m.name) == about]
         return reply.incident in found if begins else not found
 
-    status = await status_where(bus, shown, STORED_WITHIN)
+    status = await status_where(bus, shown, timeout)
     return {
         "done": status is not None,
+        "changed": not _only_renews(before, request),
         "incident": reply.incident,
         "reason": "" if status else late,
     }
+
+
+def has(status: StatusReply, scope: str, name: str) -> bool:
+    """Whether that is the name of the cluster, or of one of its nodes or groups."""
+    names = {"node": [n.node for n in status.nodes], "group": [g.group for g in status.groups]}
+    return name in names.get(scope, [status.cluster])
+
+
+def _only_renews(before: StatusReply, request: MaintenanceRequest | ClearRequest) -> bool:
+    if not (isinstance(request, MaintenanceRequest) and request.action == "on"):
+        return False
+    marks = (one for one in before.marks if one.kind == "maintenance")
+    wanted = (request.scope, request.name, request.reason, request.drain)
+    return wanted in [(one.scope, one.name, one.reason, one.drained) for one in marks]

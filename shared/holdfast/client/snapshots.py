@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client import terminal
 from holdfast.client.connection import Unreachable
-from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
@@ -141,7 +141,7 @@ def check_name(name: str, *, place: str) -> None:
 def warn(node: str, suspect: str) -> None:
     """Say on standard error why the node's copy is suspect, if it is."""
     if suspect:
-        Console(stderr=True, highlight=False).out(f"warning: {node}: {suspect}")
+        terminal.warn(f"warning: {node}: {suspect}")
 
 
 async def create_snapshot(
@@ -151,6 +151,7 @@ async def create_snapshot(
     name: str,
     node: str | None,
     progress: Callable[[int, int], None],
+    timeout: float = STALLED_AFTER,
 ) -> Snapshot:
     """Make a snapshot on a suitable node, and wait until it is complete. Raises HoldfastError."""
     found = await survey(bus, cluster, group)
@@ -167,14 +168,14 @@ async def create_snapshot(
     )
     if answer.problem:
         raise NoImage(answer.problem, place=node, cure=answer.cure)
-    return await _completed(bus, node, group, name, progress)
+    return await _completed(bus, node, group, name, progress, timeout)
 
 
 async def _completed(
-    bus: Bus, node: str, group: str, name: str, progress: Callable[[int, int], None]
+    bus: Bus, node: str, group: str, name: str, progress: Callable[[int, int], None], timeout: float
 ) -> Snapshot:
     place, done, moved_at, pause = f"snapshot {name} on {node}", 0, monotonic(), FIRST_POLL
-    while monotonic() - moved_at < STALLED_AFTER:
+    while monotonic() - moved_at < timeout:
         await asyncio.sleep(pause := min(POLL, 1.5 * pause))
         if (reply := await _ask(bus, node, group)) is None:
             continue
@@ -191,4 +192,4 @@ async def _completed(
             done, moved_at = mine.stored, monotonic()
             progress(done, mine.to_read)
     cure = "see `holdfast status` and `holdfast volume snapshot list`: it may still be completed"
-    raise NoImage(f"no progress for {STALLED_AFTER:g} s", place=place, cure=cure)
+    raise NoImage(f"no progress for {timeout:g} s", place=place, cure=cure)

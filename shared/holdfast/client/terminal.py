@@ -1,5 +1,6 @@
 """The console that commands print on."""
 
+import json
 from collections.abc import Iterable
 from typing import IO, Any
 
@@ -16,7 +17,7 @@ class Console(console.Console):
     """
 
     def __init__(self, **options: Any) -> None:
-        super().__init__(**{**options, "emoji": False})
+        super().__init__(**{"highlight": False, **options, "emoji": False})
 
     @property
     def file(self) -> IO[str]:
@@ -40,9 +41,28 @@ def _visible(segment: Segment) -> Segment:
     return Segment(visible(segment.text), style.update_link() if style and style.link else style)
 
 
-def confirmed(console: Console, question: str) -> bool:
-    """Whether the operator answers yes."""
+def plain(*, stderr: bool = False) -> Console:
+    """A console for sentences: it reads no markup, and leaves line breaks to the terminal."""
+    return Console(stderr=stderr, markup=False, soft_wrap=True)
+
+
+def report(text: str, style: str = "", *, end: str = "\n") -> None:
+    """Print a sentence on standard output."""
+    plain().print(text, style=style, end=end)
+
+
+def warn(text: str, style: str = "yellow") -> None:
+    """Print a sentence on standard error."""
+    plain(stderr=True).print(text, style=style)
+
+
+def print_json(value: object = None, /, **more: object) -> None:
+    """Print the result of `--json` as one line. `more` are keys beside those of the value."""
+    import msgspec  # `--help` does without
+
+    document = msgspec.to_builtins(value or {}) | more if more else value
     try:
-        return console.input(f"{question} (y/N) ").strip().lower() in ("y", "yes")
-    except EOFError:
-        return False
+        line = msgspec.json.encode(document).decode()
+    except UnicodeEncodeError:  # a path or an argument that is not UTF-8
+        line = json.dumps(msgspec.to_builtins(document))
+    Console().out(line)

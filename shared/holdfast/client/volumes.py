@@ -3,13 +3,11 @@
 import asyncio
 import getpass
 
-from rich.markup import escape
-
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.client.connection import Unreachable
 from holdfast.client.leader import read_status, status_where
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import warn
 from holdfast.client.volume_view import restores, size
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile, VolumeResource
@@ -95,35 +93,31 @@ def unknown(volume: str) -> NotThere:
     )
 
 
-async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str | None) -> bool:
+async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str | None) -> str:
     """Put it on record for every volume whose copy on `node` lacks something, and say what.
 
-    False if one was refused, as it is while the volume is served: what its primary acknowledges
-    from now on would be lost unstated. Returns when the leading decider knows.
+    Returns "" when the leading decider knows, or else why not. It is refused while the volume is
+    served: what its primary acknowledges from now on would be lost unstated.
     Raises HoldfastError.
     """
     if node is None:
         raise NotThere("no node is named", place="--accept-loss", cure="add `--on NODE`")
-    console = Console(highlight=False, soft_wrap=True, stderr=True)
     for name in volumes_of(cluster, group):
         statuses = [one for one in (await read_status(bus)).volumes if one.pulse.volume == name]
         mine = next((one for one in statuses if one.node == node), None)
         if mine is not None and mine.pulse.standing == "in_sync":
             continue
         if reason := served(statuses):
-            console.print(f"[bold red]refused:[/] volume {name}: {escape(reason)}")
-            return False
+            return f"refused: volume {name}: {reason}"
         stated = _stated(statuses, node)
-        console.print(f"[yellow]volume {name} on {node}:[/] {escape(stated)}")
+        warn(f"volume {name} on {node}: {stated}")
         request = AcceptLoss(volume=name, operator=getpass.getuser(), stated=stated)
         answer = await ask_storage(bus, node, request)
         if not answer.ok:
-            console.print(f"[bold red]refused:[/] {escape(answer.text)}")
-            return False
+            return f"refused: {answer.text}"
         if not await _known(bus, name, node):
-            console.print("[bold red]the leader did not learn of it in time[/]; try again")
-            return False
-    return True
+            return "the leader did not learn of it in time; try again"
+    return ""
 
 
 def volumes_of(cluster: ClusterFile, group: str) -> list[str]:

@@ -1,6 +1,6 @@
 """What `holdfast audit` asks of one place's notifier, on `ha.admin.audit-<place>`."""
 
-from typing import Annotated, Literal
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
@@ -54,10 +54,10 @@ class LossRequest(Change, frozen=True, kw_only=True, tag="acknowledge_loss"):
     """Of what is left of the chains. The audit demands them from now on, so no loss can grow."""
 
 
-class DisasterRequest(Change, frozen=True, kw_only=True, tag="disaster"):
-    """Records a command that worked beside the bus. Nothing else happens."""
+class CommandRequest(Change, frozen=True, kw_only=True, tag="command"):
+    """Records a command that worked beside the bus, or its reason. Nothing else happens."""
 
-    command: Literal["replace", "rescue", "rebuild"]
+    command: Annotated[str, Meta(max_length=100, pattern="^(replace$|rescue$|rebuild$|holdfast )")]
     arguments: Annotated[dict[Name, Reason], Meta(max_length=8)]
 
 

@@ -10,7 +10,7 @@ import msgspec
 
 from holdfast.events.system import OperatorRequest
 from holdfast.overrides import utc
-from holdfast.wire.audit import DisasterRequest, LossRequest
+from holdfast.wire.audit import CommandRequest, LossRequest
 from holdfast.wire.configurations import PlaceRequest
 from holdfast.wire.domains import DefineRequest
 from holdfast.wire.images import CreateSnapshot, DeleteSnapshot
@@ -65,7 +65,7 @@ Described = (
     | PlaceRequest
     | ChannelTestRequest
     | LossRequest
-    | DisasterRequest
+    | CommandRequest
     | RehearseRequest
     | FollowRequest
     | VolumeRequest
@@ -120,7 +120,7 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case LossRequest():
             about = {"places": ",".join(request.places), "findings": str(len(request.losses))}
             return ACKNOWLEDGE_LOSS, about | {"reason": request.reason}
-        case DisasterRequest():
+        case CommandRequest():
             return request.command, _given(**request.arguments)
         case FollowRequest():  # recorded only if it cancels
             return f"rehearse {'cancel' if request.cancel else 'follow'}", {"id": request.rehearsal}

@@ -17,6 +17,14 @@ MAX_SNAPSHOT_BYTES = 47 * 1024
 """Of a snapshot, which base64 makes a third longer."""
 
 
+_ALREADY_SO = (
+    " is not in maintenance",
+    " has no failures to clear",
+    " is proven off already",
+    " is scheduled",
+)
+
+
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     """One node as the leader sees it."""
 
@@ -241,3 +249,8 @@ class Refused(Message, frozen=True, kw_only=True, tag="refused"):
     reason: Reason
     transient: bool = False
     """The obstacle passes by itself within seconds, so the request may be repeated."""
+
+    @property
+    def needless(self) -> bool:
+        """Whether all is as the request asks. Released deciders say so only in these words."""
+        return self.reason.endswith(_ALREADY_SO)

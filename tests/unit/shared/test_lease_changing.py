@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.config.model import Cluster
-from holdfast.console.commands.membership import to_leave
+from holdfast.console.membership import to_leave
 from holdfast.errors import HoldfastError
 from holdfast.lease import VoterState, learn, reconfiguration, teach
 from holdfast.structs import replace

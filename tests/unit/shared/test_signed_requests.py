@@ -51,7 +51,7 @@ from holdfast.wire import (
     views,
     volumes,
 )
-from holdfast.wire.audit import DisasterRequest, LossRequest
+from holdfast.wire.audit import CommandRequest, LossRequest
 from holdfast.wire.changes import QUESTIONS, Described, changes, may_change, request_event
 from holdfast.wire.configurations import ApplyRequest, PlaceRequest
 from holdfast.wire.message import Challenge, Change, Message
@@ -73,7 +73,7 @@ CHANGES = [
     ClearRequest(scope="node", name="beta", **BY),
     PlaceRequest(place="beta", restart=["monitor"], **BY),
     ChannelTestRequest(channel="mail", **BY),
-    DisasterRequest(command="rescue", arguments={"group": "shop"}, **BY),
+    CommandRequest(command="rescue", arguments={"group": "shop"}, **BY),
     LossRequest(places=["beta"], reason="a new disk", losses=["0" * 32], **BY),
     rehearsals.RehearseRequest(group="shop", run="true", **BY),
     rehearsals.FollowRequest(rehearsal="1", **BY),

@@ -3,11 +3,10 @@
 import asyncio
 from typing import Annotated
 
-import msgspec
 from cyclopts import Parameter
 
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import Unable
 from holdfast.kinds.ocf.metadata import Agent, describe, installed
@@ -34,7 +33,7 @@ def agents(
     console = Console()
     found = asyncio.run(_described(name))
     if json:
-        console.out(msgspec.json.encode(found).decode(), highlight=False)
+        print_json(found)
         return
     if name is None:
         table = Table("agent", "for", box=None)

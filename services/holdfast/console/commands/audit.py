@@ -1,11 +1,8 @@
 """`holdfast audit`: check the event log and the deciders' decisions, and acknowledge a loss."""
 
-import asyncio
 import contextlib
-import dataclasses
-import getpass
 import tempfile
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -16,29 +13,28 @@ from holdfast.bus.bus import Bus
 from holdfast.client import decider_programs
 from holdfast.client import heads as remembered
 from holdfast.client.arguments import Reason, Timeout
-from holdfast.client.configurations import Revision
 from holdfast.client.connection import (
     CLUSTER_FILE,
     DEFAULT_CLUSTER,
     NoCluster,
-    Target,
-    Unreachable,
     Which,
+    connected,
     state_folder,
 )
-from holdfast.client.leader import LEADER_WITHIN
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
-from holdfast.console.config.verified import MEMORY, Verifier, known_operators
+from holdfast.client.terminal import Console, print_json
+from holdfast.console.auditing import (
+    acknowledge,
+    live_basis,
+    some_heads,
+    stored_basis,
+)
+from holdfast.console.frame.endings import Unchanged
+from holdfast.console.frame.results import framed
 from holdfast.errors import HoldfastError
-from holdfast.events.audit import Finding, Kind, Report
 from holdfast.history import audit, event_log
-from holdfast.keys import operators
-from holdfast.keys.heads import place_of, read_keys
-from holdfast.keys.operators import Operators
 from holdfast.local.disk_reserve import require_near_state
 from holdfast.local.printing import write_exact
-from holdfast.wire.audit import Heads, LossRequest
 
 SAME, DIFFERENT, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit replay`."""
@@ -77,13 +73,13 @@ async def audit_replay(
     timeout
         How long it may take: seconds, or a duration such as 2h.
     """
-    console = Console(highlight=False)
+    console = Console()
     where = str(journal or state_folder(which.state))
     async with _exported_events(which, file, asked=not offline and journal is None) as events:
         compared = ["--events", str(events)] if events else []
         code, report = await decider_programs.run("replay", where, *compared, timeout=timeout)
     if json:
-        console.out(msgspec.json.encode(report).decode(), highlight=False)
+        print_json(report)
     else:
         show(report, console)
     return code
@@ -227,37 +223,37 @@ async def audit_verify(
     signed
         What cannot be proved is a finding: an unsigned event, missing keys, missing heads.
     """
-    console = Console(highlight=False)
+    console = Console()
     saved = remembered.read(heads) if heads else []
     if file is not None:
-        basis = _basis(_secrets(which), saved)
+        basis = stored_basis(_secrets(which), saved)
         return await audit.verify(file, console, basis, as_json=json, signed=signed)
     where = which.find()
-    bus = await where.connect()
-    try:
-        basis = await _live_basis(bus, where, saved)
+    async with connected(where) as bus:
+        basis = await live_basis(bus, where, saved)
         if not json and (where.secrets.parent / CLUSTER_FILE).exists():
             console.print(Text(ONE_MACHINE, "yellow"))
         return await audit.verify(bus, console, basis, as_json=json, signed=signed)
-    finally:
-        await bus.close()
 
 
-async def audit_heads(*, which: Which = DEFAULT_CLUSTER) -> int:
+async def audit_heads(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     """Print the signed heads of the chains that the places remember, for `audit verify --heads`.
 
     Save them before you export the record. Exit code 0: printed, 2: no place remembers any.
+
+    Parameters
+    ----------
+    json
+        Print an error as JSON, too. The heads are always printed as JSON.
     """
     where = which.find()
-    bus = await where.connect()
-    try:
-        found = _some(await remembered.ask(bus, where.cluster.places()))
-    finally:
-        await bus.close()
+    async with connected(where) as bus:
+        found = some_heads(await remembered.ask(bus, where.cluster.places()))
     write_exact(msgspec.json.encode(found) + b"\n")
     return 0
 
 
+@framed
 async def audit_acknowledge(
     place: str, /, *more: str, reason: Reason, which: Which = DEFAULT_CLUSTER
 ) -> int:
@@ -279,57 +275,9 @@ async def audit_acknowledge(
     """
     if not reason:
         raise HoldfastError("it is empty", place="--reason", cure="say what happened")
-    console, where, places = Console(highlight=False, soft_wrap=True), which.find(), [place, *more]
-    bus = await where.connect()
-    try:
-        basis = await _live_basis(bus, where, [])
-        recorder = place_of(_some(basis.heads)[0].source)
-        report = await audit.audit(bus, lambda _done, _all: None, basis, signed=True)
-        lost = _losses(report, places, where.cluster.places())
-        request = LossRequest(operator=getpass.getuser(), places=places, reason=reason)
-        sources = {one.source for one in lost}
-        ends = [end for one in report.producers if one.source in sources for end in one.ends]
-        await remembered.acknowledge(bus, recorder, request, [one.loss for one in lost], ends)
-    finally:
-        await bus.close()
-    for one in lost:
-        console.print(Text(f"acknowledged: {one.kind} of {one.source}: {one.detail}"))
-    if not lost:
-        console.print(Text(f"The record shows no loss of {', '.join(places)} to acknowledge"))
-    if others := sum(one.kind is not Kind.UNSIGNED for one in set(report.findings) - set(lost)):
-        note = f"Other findings remain ({others}): see `holdfast audit verify`"
-        console.print(Text(note, "yellow"))
+    if not await acknowledge(which.find(), [place, *more], reason):
+        raise Unchanged
     return 0
-
-
-def _losses(report: Report, places: list[str], configured: Iterable[str]) -> list[Finding]:
-    """A missing cause does not say whose event it was, so each counts for any place."""
-    sources = [one.source for one in report.producers] + [one.source for one in report.findings]
-    known = {*configured, *map(place_of, sources)} - {""}
-    for place in places:
-        if place not in known:
-            cure = f"one of: {', '.join(sorted(known))}"
-            raise HoldfastError("there is no such place", place=place, cure=cure)
-    lost = report.losses()
-    return [one for one in lost if one.kind is Kind.ORPHAN or place_of(one.source) in places]
-
-
-def _some(heads: Sequence[Heads]) -> Sequence[Heads]:
-    if not heads:
-        raise Unreachable("no notifier answered", place="ha.admin.audit-*", cure=remembered.NOBODY)
-    return heads
-
-
-async def _live_basis(bus: Bus, where: Target, saved: list[Heads]) -> audit.Basis:
-    in_use = await _in_use(Verifier(bus, where))
-    asked = await remembered.ask(bus, where.cluster.places())
-    return dataclasses.replace(_basis(where.secrets, saved + asked), in_use=in_use)
-
-
-def _basis(secrets: Path | None, heads: list[Heads]) -> audit.Basis:
-    if secrets is None:
-        return audit.Basis(heads=heads)
-    return audit.Basis(operators=_operators(secrets), keys=read_keys(secrets), heads=heads)
 
 
 def _secrets(which: Which) -> Path | None:
@@ -343,23 +291,3 @@ def _secrets(which: Which) -> Path | None:
         return which.find().secrets
     except HoldfastError:
         return None
-
-
-async def _in_use(verifier: Verifier) -> Revision | None:
-    """The record can be verified without a leader, too."""
-    try:
-        async with asyncio.timeout(LEADER_WITHIN):
-            return await verifier.examine()
-    except (TimeoutError, HoldfastError):
-        note = "no leader tells the configuration in use, so that is not compared with the record"
-        Console(stderr=True, soft_wrap=True).print(Text(note, "yellow"))
-        return None
-
-
-def _operators(secrets: Path) -> Operators | None:
-    """None where no list of the operators is at hand."""
-    if any((secrets / name).exists() for name in (operators.FILE, operators.REGISTER, MEMORY)):
-        known = known_operators(secrets)
-        if known.serial or (secrets / operators.REGISTER).exists():
-            return known
-    return None

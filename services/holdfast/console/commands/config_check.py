@@ -7,7 +7,7 @@ import msgspec
 from rich.text import Text
 
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.console.config import validation
@@ -51,12 +51,12 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         result = _examine(file, explain=explain)
     except ConfigError as error:
         result = _Result(problems=error.problems)
-    console = Console(highlight=False)
+    console = Console()
     if json:
         report = {"file": str(file), **msgspec.structs.asdict(result)}
         if not explain:
             del report["explained"]
-        console.out(msgspec.json.encode(report).decode())
+        print_json(report)
     else:
         _show(console, file, result)
     return 2 if result.problems else 0

@@ -3,22 +3,27 @@
 import difflib
 from pathlib import Path
 
-import msgspec
 from rich.text import Text
 
 from holdfast.client import arguments, configurations
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json, report, warn
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new
-from holdfast.console.config.verified import Verifier, trusted
+from holdfast.console.config.verified import Verifier, fetch_revision
 from holdfast.local.printing import write_exact
+from holdfast.parsing.text import decoded_loosely
 from holdfast.wire.configurations import Applied
 
 
 async def show(
-    number: int = 0, /, *, unverified: bool = False, which: Which = DEFAULT_CLUSTER
+    number: int = 0,
+    /,
+    *,
+    unverified: bool = False,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Print the cluster's configuration as its author wrote it, with comments: a cluster file.
 
@@ -28,17 +33,25 @@ async def show(
         An earlier one: `config history` lists them.
     unverified
         Print it even if no operator has signed it and it differs from your own file.
+    json
+        Print it as JSON: number, digest, text and unverified.
     """
     found = await fetch_revision(which, number, unverified=unverified)
-    write_exact(found.text)
+    if json:
+        text = decoded_loosely(found.text, found.name)[0]
+        print_json(number=found.number, digest=found.digest, text=text, unverified=found.doubt)
+    else:
+        write_exact(found.text)
     if found.doubt:
-        Console(stderr=True, soft_wrap=True).print(Text(f"{found.name} {found.doubt}", "yellow"))
+        warn(f"{found.name} {found.doubt}")
     else:
         copies.note(which.find().secrets, found.text)
     return 0
 
 
-async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -> int:
+async def diff(
+    file: Path | None = None, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
+) -> int:
     """Compare the configuration in use with a file, or with the last that differed, line by line.
 
     Exit code 0: they are the same; 1: they differ.
@@ -47,20 +60,24 @@ async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -
     ----------
     file
         A cluster file: default the last configuration with another text.
+    json
+        Print the differences as JSON, under the key lines.
     """
     now = await fetch_revision(which, 0)
     if file is not None:
         one, other, names = now.text, read_new(file).text, (now.name, str(file))
+    elif now.previous is None:
+        one, other, names = now.text, now.text, (now.name, now.name)
+        if not json:
+            report(f"no earlier one differs from {now.name}")
     else:
-        if now.previous is None:
-            Console(highlight=False).print(f"no earlier one differs from {now.name}")
-            return 0
         earlier = await fetch_revision(which, now.previous)
         one, other, names = earlier.text, now.text, (earlier.name, now.name)
     lines = list(difflib.unified_diff(_lines(one), _lines(other), *names, lineterm=""))
-    console = Console(highlight=False, soft_wrap=True)
-    for line in lines:
-        console.print(Text(line, _COLOURS.get(line[:1], "")))
+    if json:
+        print_json(lines=lines)
+    for line in () if json else lines:
+        report(line, _COLOURS.get(line[:1], ""))
     return 1 if lines else 0
 
 
@@ -76,22 +93,18 @@ async def history(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
         unverified has the reason for each that could not be verified.
     """
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         verifier = Verifier(bus, where)
         now = await verifier.examine()
         found = [(one, await verifier.examine(one.number)) for one in now.history if one.number]
-    finally:
-        await bus.close()
     entries = [verifier.entry(revision, stated) for stated, revision in found]
     doubts = {stated.number: revision.doubt for stated, revision in found if revision.doubt}
     if now.doubt:
         doubts[now.number] = now.doubt
-    console = Console(highlight=False)
+    console = Console()
     if json:
         in_use = {"number": now.number, "digest": now.digest}
-        report = {"in_use": in_use, "history": entries, "unverified": doubts}
-        console.out(msgspec.json.encode(report).decode())
+        print_json(in_use=in_use, history=entries, unverified=doubts)
     else:
         _show_history(now, entries, doubts, console)
     return 1 if any(doubts) else 0  # nobody signs number 0
@@ -117,16 +130,3 @@ _COLOURS = {"+": "green", "-": "red", "@": "dim"}
 
 def _lines(text: bytes) -> list[str]:
     return text.decode(errors="replace").splitlines()
-
-
-async def fetch_revision(
-    which: Which, number: int, *, unverified: bool = False
-) -> configurations.Revision:
-    """The verified configuration of that number; 0: the one in use. Raises HoldfastError."""
-    where = which.find()
-    bus = await where.connect()
-    try:
-        found = await Verifier(bus, where).examine(number)
-    finally:
-        await bus.close()
-    return found if unverified else trusted(found)

@@ -15,7 +15,8 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
+from holdfast.console.frame.results import framed
 from holdfast.console.sandbox.demo.processes import DemoFailed, ask
 from holdfast.console.sandbox.demo.stage import LocalStage, Stage
 from holdfast.console.sandbox.demo.story import COMMAND_TIMEOUT, Outcome, Story
@@ -101,6 +102,7 @@ def show_outcome(console: Console, outcome: Outcome) -> None:
         console.print(Text.assemble(("! ", "yellow"), finding))
 
 
+@framed
 async def demo(
     *,
     keep: bool = False,
@@ -126,7 +128,7 @@ async def demo(
     folder
         Where state, logs and the ledger's data go; emptied at the start.
     """
-    console = Console(highlight=False, stderr=json)
+    console = Console(stderr=json)
     stage = _stage(folder, compose=compose, console=console)
     story = Story(
         stage, screen := LiveScreen(console), width=min(console.width, MAX_WIDTH), worst=worst
@@ -149,7 +151,7 @@ async def demo(
     kept = story.outcome.kept and not failure
     if json:
         report = {"kept": kept, "failure": failure, **_plain(story)}
-        Console(highlight=False).out(msgspec.json.encode(report).decode())
+        print_json(report)
     else:
         show_outcome(console, story.outcome)
         if keep:
@@ -161,7 +163,7 @@ async def _what_is_wrong(stage: Stage) -> list[str]:
     """What `holdfast status` finds, asked before the cluster is removed."""
     try:
         result = await ask(stage.holdfast("status", "--json"), timeout=COMMAND_TIMEOUT)
-        return list(result.json()["wrong"]) if result.output.strip() else [result.remarks.strip()]
+        return list(result.json()["wrong"]) if result.code in (0, 1) else [result.remarks.strip()]
     except DemoFailed as error:
         return [str(error)]
 

@@ -5,23 +5,27 @@ from pathlib import Path
 
 from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
 from holdfast.console.deploy import acceptance, containers, custody, installer, key_steps, machine
 from holdfast.console.deploy.bundle import parsed, read
-from holdfast.console.deploy.drivers import Steps
+from holdfast.console.deploy.drivers import Steps, side_by_side
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
+from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.restarts import planned, restart_all
-from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
-from holdfast.console.deploy.running import report
+from holdfast.console.deploy.rollout import Rollout
+from holdfast.console.deploy.running import USUAL, Options
 from holdfast.console.deploy.steps import Files, Found, manifest_of
+from holdfast.console.frame.endings import Unchanged
+from holdfast.console.frame.results import framed
 from holdfast.console.provision import nbd_clients
 from holdfast.errors import HoldfastError
 
 
+@framed
 async def deploy(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Install and start every place over ssh, and wait until the cluster is healthy.
 
@@ -35,12 +39,15 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
         For places without a working Holdfast: its wheel, or a folder with all wheels. Default: the
         package that is installed here; blank machines then get its dependencies, too.
     """
-    async with begin(options, "deploy", package) as rollout:
+    async with operation(options, "deploy", package) as rollout:
+        await preview(rollout)
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters
         if sum(one.runs for one in rollout.places if one.name in voters) * 2 > len(voters):
             rollout.text, changed = await _wanted(rollout)
             await rollout.prepare()
+            keys = (one.remote.run(key_steps.has_newer_list, one.files) for one in rollout.places)
+            rollout.changed |= changed or any(await side_by_side(keys))
             await rollout.change()
             if changed:
                 await _apply(rollout)
@@ -53,6 +60,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     return 0
 
 
+@framed
 async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Bring every place to another version, newer or older, one place at a time.
 
@@ -65,11 +73,13 @@ async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -
         Holdfast's wheel, or a folder with all wheels. Default: the package that is installed here.
         For places in containers, an image.
     """
-    async with begin(options, "upgrade", package) as rollout:
+    async with operation(options, "upgrade", package) as rollout:
         if package is None and rollout.home.settings().image:
             problem, cure = "the places run in containers", "name the new image"
             raise HoldfastError(problem, place=str(rollout.home.path), cure=cure)
         rollout.text = await rollout.in_use()
+        version = package or "the package of this command"
+        await preview(rollout, f"Each place that has another version gets {version}.")
         await rollout.survey()
         _require_one_file(rollout)
         rollout.need_all()
@@ -144,6 +154,7 @@ def _require_one_file(rollout: Rollout) -> None:
                 )
 
 
+@framed
 def join(bundle: Path, /) -> int:
     """Install a place's bundle on this machine and start its services, also at every boot.
 
@@ -174,12 +185,15 @@ def join(bundle: Path, /) -> int:
                     "this place is installed already, with another cluster file or version",
                     "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
                 )
+            changed = services or key_steps.has_newer_list(files)
             steps.install_keys(files)
     except machine.Failed as error:
         problem, cure = error.args
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error
     done = "has the new keys; its cluster file and version stay" if differs else "runs"
-    Console().print(f"This place {done}. Delete the bundle here: it holds keys.")
+    report(f"This place {done}. Delete the bundle here: it holds keys.")
+    if not changed:
+        raise Unchanged
     return 0
 
 

@@ -1,10 +1,9 @@
 """`holdfast doctor`: finds the mistakes that would otherwise show only in a failover."""
 
-import msgspec
 from rich.text import Text
 
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.console.doctor import access, checks, collecting, hosts
 
 _STYLES = {"pass": "green", "warn": "yellow", "fail": "bold red", "skip": "dim"}
@@ -26,7 +25,7 @@ async def doctor(
     json
         Print {"lines": [{"check", "result", "places", "text", "cure"}], "counts": {result: count}}.
     """
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
     with Console(stderr=True).status("examining the places"):
         if host:
             evidence = await hosts.collect(which, host)
@@ -37,7 +36,7 @@ async def doctor(
     lines = checks.lines(evidence)
     counts = checks.counts(lines)
     if json:
-        console.out(msgspec.json.encode({"lines": lines, "counts": counts}).decode())
+        print_json({"lines": lines, "counts": counts})
     else:
         text = Text(checks.as_text(lines, console.width))
         for result, style in _STYLES.items():

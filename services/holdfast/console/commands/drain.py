@@ -2,15 +2,14 @@
 
 import getpass
 
-import msgspec
 from rich.text import Text
 
-from holdfast.client.arguments import Reason, Timeout, duration
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.arguments import LONGEST_MAINTENANCE, For, Reason, Timeout, duration
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.draining import Drained, empty, status_with
-from holdfast.client.leader import store_override
-from holdfast.client.terminal import Console
-from holdfast.console.commands.maintenance import LONGEST, For
+from holdfast.client.leader import STORED_WITHIN, store_override
+from holdfast.client.terminal import Console, plain, print_json
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import MaintenanceRequest
@@ -18,6 +17,7 @@ from holdfast.wire import MaintenanceRequest
 MOST_PARALLEL = 64
 
 
+@framed
 async def drain(
     node: str,
     /,
@@ -60,13 +60,11 @@ async def drain(
         group, why), killed (stops that had to kill), migrated (by group, the pause) and problem
         (why nothing was done).
     """
-    seconds = duration(lasts, "--for", LONGEST)
+    seconds = duration(lasts, "--for", LONGEST_MAINTENANCE)
     if not 1 <= parallel <= MOST_PARALLEL:
         cure = f"write a number from 1 to {MOST_PARALLEL}"
         raise HoldfastError("out of range", place=f"--parallel {parallel}", cure=cure)
-    bus = await which.connect()
-    console = Console(highlight=False, soft_wrap=True)
-    try:
+    async with connected(which) as bus:
         who = getpass.getuser()
         drained = await empty(
             bus,
@@ -79,16 +77,23 @@ async def drain(
             parallel=parallel,
             offline=offline,
         )
-    finally:
-        await bus.close()
     if json:
-        console.out(msgspec.json.encode(drained).decode())
+        print_json(drained)
     else:
-        _show(drained, lasts, console)
+        _show(drained, lasts, plain())
     return 0 if drained.empty else 1
 
 
-async def ready(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+@framed
+@with_reason("node ready")
+async def ready(
+    node: str,
+    /,
+    *,
+    json: bool = False,
+    timeout: Timeout = STORED_WITHIN,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
     """Let groups run on a host again, after `node drain` or a maintenance of it.
 
     They return by their failback policy, or by `holdfast switchover`.
@@ -99,22 +104,21 @@ async def ready(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUS
     node
         The host.
     json
-        Print the outcome as JSON: done, incident and reason.
+        Print the outcome as JSON: done, changed, incident and reason.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         status = await status_with(bus, node)
         marks = {one.kind for one in status.marks if (one.scope, one.name) == (Scope.NODE, node)}
-        outcome = {"done": True, "incident": None, "reason": ""}
+        outcome = {"done": True, "changed": False, "incident": None, "reason": ""}
         if "maintenance" in marks:
             who = getpass.getuser()
             request = MaintenanceRequest(action="off", scope=Scope.NODE, name=node, operator=who)
-            outcome = await store_override(bus, request)
-    finally:
-        await bus.close()
-    console = Console(highlight=False, soft_wrap=True)
+            outcome = await store_override(bus, request, timeout)
+    console = Console(soft_wrap=True)
     if json:
-        console.out(msgspec.json.encode(outcome).decode())
+        print_json(outcome)
     elif not outcome["done"]:
         console.print(Text(f"not done: {outcome['reason']}", "bold red"))
     else:

@@ -12,7 +12,7 @@ from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import arguments
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which, connected
 from holdfast.client.reader import live_events
 from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
@@ -65,8 +65,7 @@ async def events(
         sys.stderr.write(
             f"--since {since}: that time is in the future, so there is nothing to show\n"
         )
-    bus = await which.to_read().connect()
-    try:
+    async with connected(which.to_read()) as bus:
         live = Live(bus)
         if follow:
             await live.open()
@@ -75,8 +74,6 @@ async def events(
         if follow:
             async for raw in live.events():
                 printer.show(raw)
-    finally:
-        await bus.close()
     if group and not printer.found:
         sys.stderr.write(f"--group {group}: it has no events in this period\n")
     return 0
@@ -110,7 +107,7 @@ class _Printer:
         self._json, self._group = json, group
         self.found = False
         self._shown: dict[str, None] = {}
-        self._console = Console(highlight=False, soft_wrap=True)
+        self._console = Console(soft_wrap=True)
 
     def show(self, raw: bytes) -> None:
         try:

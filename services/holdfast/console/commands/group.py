@@ -2,28 +2,27 @@
 
 import getpass
 from datetime import UTC, datetime
-from typing import Literal
 
 import msgspec
-from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.client import groups
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.configurations import newest
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
-from holdfast.client.leader import status_where
-from holdfast.client.terminal import Console
+from holdfast.client.leader import read_status, status_where
+from holdfast.client.terminal import print_json, warn
 from holdfast.client.volume_view import switchover_warnings
 from holdfast.client.volumes import accept_loss_on, volumes_of
-from holdfast.config import ClusterFile
+from holdfast.console.frame.results import framed
 from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.structs import replace
 from holdfast.wire import GroupRequest, ScheduleRequest
 
 
+@framed
 async def switchover(
     group: str,
     /,
@@ -64,14 +63,14 @@ async def switchover(
         How long to wait for the result: seconds, or a duration such as 2m. A live migration is
         waited for as long as it advances.
     json
-        Print the outcome as JSON: done, incident, phase, owner, reason and pause.
+        Print the outcome as JSON: done, changed, incident, phase, owner, reason and pause.
     """
     way = offline or msgspec.UNSET
     if at is None and not cancel:
-        request = replace(_request("switchover", group, to, reason), offline=way)
-        bus = await which.connect()
-        await _warn(bus, which, group, to)
-        return await _carry_out(bus, request, timeout, json=json)
+        request = replace(groups.order("switchover", group, to, reason), offline=way)
+        async with connected(which) as bus:
+            await _warn(bus, which, group, to)
+            return await _carry_out(bus, request, timeout, json=json)
     if cancel and (at is not None or to is not None or offline):
         cure = "give it alone; a new --at replaces the earlier one by itself"
         raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
@@ -79,10 +78,10 @@ async def switchover(
     later = ScheduleRequest(
         group=group, at=due, target=to, operator=getpass.getuser(), reason=reason, offline=way
     )
-    bus = await which.connect()
-    if not cancel:
-        await _warn(bus, which, group, to)
-    return await _schedule(bus, later, timeout, json=json)
+    async with connected(which) as bus:
+        if not cancel:
+            await _warn(bus, which, group, to)
+        return _print(group, await groups.store_schedule(bus, later, timeout), json=json)
 
 
 async def _warn(bus: Bus, which: Which, group: str, target: str | None) -> None:
@@ -96,19 +95,10 @@ async def _warn(bus: Bus, which: Which, group: str, target: str | None) -> None:
         cluster = await newest(bus, which.find().cluster, status.configuration)
         texts += switchover_warnings(status.volumes, volumes_of(cluster, group), target)
     for text in texts:
-        Console(stderr=True, highlight=False, soft_wrap=True).print(f"[yellow]! {escape(text)}[/]")
+        warn(f"! {text}")
 
 
-async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:
-    try:
-        incident, text = await groups.store_schedule(bus, request, timeout)
-    finally:
-        await bus.close()
-    outcome = Outcome(done=incident is not None, incident=incident, reason=text)
-    Console(highlight=False).out(msgspec.json.encode(outcome).decode() if json else text)
-    return 0 if outcome.done else 1
-
-
+@framed
 async def stop(
     group: str,
     /,
@@ -138,12 +128,14 @@ async def stop(
     timeout
         How long to wait for the result: seconds, or a duration such as 2m.
     json
-        Print the outcome as JSON: done, incident, phase, owner and reason.
+        Print the outcome as JSON: done, changed, incident, phase, owner and reason.
     """
-    request = replace(_request("stop", group, None, reason), force=force)
-    return await _carry_out(await which.connect(), request, timeout, json=json)
+    request = replace(groups.order("stop", group, None, reason), force=force)
+    async with connected(which) as bus:
+        return await _carry_out(bus, request, timeout, json=json)
 
 
+@framed
 async def start(
     group: str,
     /,
@@ -173,45 +165,29 @@ async def start(
     timeout
         How long to wait for the result: seconds, or a duration such as 2m.
     json
-        Print the outcome as JSON: done, incident, phase, owner and reason.
+        Print the outcome as JSON: done, changed, incident, phase, owner and reason.
     """
-    request = _request("start", group, on, reason)
-    bus = await which.connect()
-    if accept_loss and not await accept_loss_on(bus, await _cluster(bus, which), group, on):
-        await bus.close()
-        return 1
-    return await _carry_out(bus, request, timeout, json=json, itself=accept_loss)
-
-
-async def _cluster(bus: Bus, which: Which) -> ClusterFile:
-    """The cluster file in use, which may have groups that the one here lacks."""
-    status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
-    return await newest(bus, which.find().cluster, status.configuration if status else 0)
-
-
-def _request(
-    action: Literal["switchover", "stop", "start"], group: str, target: str | None, reason: str
-) -> GroupRequest:
-    who = getpass.getuser()
-    return GroupRequest(action=action, group=group, target=target, operator=who, reason=reason)
+    request = groups.order("start", group, on, reason)
+    async with connected(which) as bus:
+        status = await read_status(bus, brief=True)
+        if accepts := accept_loss and not (on and groups.as_requested(status, request)):
+            cluster = await newest(bus, which.find().cluster, status.configuration)
+            if refusal := await accept_loss_on(bus, cluster, group, on):
+                return _print(group, Outcome(done=False, reason=refusal), json=json)
+        return await _carry_out(bus, request, timeout, json=json, itself=accepts)
 
 
 async def _carry_out(
     bus: Bus, request: GroupRequest, timeout: float, *, json: bool, itself: bool = False
 ) -> int:
     """Ask, and follow the group until it is where the request wants it, or settles elsewhere."""
-    try:
-        outcome = await request_and_wait(bus, request, timeout, quiet=json, itself=itself)
-    finally:
-        await bus.close()
-    console = Console(highlight=False)
+    outcome = await request_and_wait(bus, request, timeout, quiet=json, itself=itself)
+    return _print(request.group, outcome, json=json)
+
+
+def _print(group: str, outcome: Outcome, *, json: bool) -> int:
     if json:
-        console.out(msgspec.json.encode(outcome).decode())
-    elif not outcome.phase:
-        console.print(f"[bold red]{escape(outcome.reason)}[/]")
+        print_json(outcome)
     else:
-        where = f" on {outcome.owner}" if outcome.owner else ""
-        colour = "green" if outcome.done else "bold red"
-        text = f"[{colour}]{request.group} is {outcome.phase}{where}[/]"
-        console.print(f"{text}{': ' * bool(outcome.reason)}{escape(outcome.reason)}")
+        groups.show(group, outcome)
     return 0 if outcome.done else 1

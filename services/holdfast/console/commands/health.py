@@ -10,7 +10,7 @@ from rich.text import Text
 
 from holdfast.client import layers
 from holdfast.client.configurations import newest
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.client.leader import read_status
 from holdfast.client.observations import read_observations
@@ -57,18 +57,15 @@ async def health(
         Print every probe's result as JSON.
     """
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         status = await read_status(bus)
         scope = _scope(name, status)
         cluster = await newest(bus, where.cluster, status.configuration)
         shown = layers.within(status, cluster, scope)
         live = [node.node for node in shown.nodes if node.state == "alive"]
         answers = await asyncio.gather(*(read_observations(bus, node) for node in live))
-    finally:
-        await bus.close()
     report = layers.report(status, cluster, scope, dict(zip(live, answers, strict=True)))
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
     if json:
         console.out(_json(report))
     else:

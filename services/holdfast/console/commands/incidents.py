@@ -3,14 +3,13 @@
 import asyncio
 from datetime import UTC, datetime, timedelta
 
-import msgspec
 from rich.padding import Padding
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import arguments, configurations
-from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.client.terminal import Console
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, connected
+from holdfast.client.terminal import Console, print_json
 from holdfast.config.model import Telemetry
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
@@ -50,15 +49,12 @@ async def incidents(
     """
     now = datetime.now(UTC)
     start = arguments.parse_since(since, now) if since else now - DEFAULT_SINCE
-    bus = await which.to_read().connect()
-    try:
+    async with connected(which.to_read()) as bus:
         found = [envelope async for raw in replay(bus, start) if (envelope := _decoded(raw))]
-    finally:
-        await bus.close()
     listed = [one for one in summaries(found) if group in (None, one.group)][: max(0, limit)]
-    console = Console(highlight=False)
+    console = Console()
     if json:
-        console.out(msgspec.json.encode({"incidents": listed}).decode())
+        print_json({"incidents": listed})
     elif listed:
         _show(listed, console)
         console.print("`holdfast why INCIDENT` explains one", style="dim")
@@ -117,25 +113,22 @@ async def explain_incident(
     width
         Columns to use: default those of the terminal.
     """
-    console = Console(highlight=False, width=width, force_terminal=True if width else None)
+    console = Console(width=width, force_terminal=True if width else None)
     events, telemetry = await _read(which.to_read())
     found = why.explain(events, wanted)
     now = why.current_state(events, found)
     if json:
         document = why.to_json(found, now, telemetry)
-        console.out(msgspec.json.encode(document).decode(), highlight=False)
+        print_json(document)
     else:
         why.show(found, console, now, telemetry)
     return 0
 
 
 async def _read(target: Target) -> tuple[list[Envelope], Telemetry]:
-    bus = await target.connect()
-    try:
+    async with connected(target) as bus:
         events = await event_log.read_events(bus, lambda _read, _all: None)
         return events, await _telemetry(bus, target.cluster.telemetry)
-    finally:
-        await bus.close()
 
 
 async def _telemetry(bus: Bus, local: Telemetry) -> Telemetry:

@@ -12,12 +12,14 @@ from rich.text import Text
 
 from holdfast.bus.certificates import CURE, ending
 from holdfast.client.connection import state_folder
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, report, warn
 from holdfast.config.load import in_order, load, read
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies, validation
 from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
+from holdfast.console.frame.endings import exit_code
+from holdfast.console.frame.results import framed
 from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
 from holdfast.console.provision.files import folder, write
@@ -27,6 +29,7 @@ from holdfast.keys import pins
 from holdfast.keys.confirmation import OPERATOR
 
 
+@framed
 def init(
     *,
     layout: Layout = NO_LAYOUT,
@@ -61,7 +64,8 @@ def init(
         cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
         raise HoldfastError("no folder for the keys", place="--out", cure=cure)
     out = out or Path(os.environ["HOLDFAST_HOME"])
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
+    before = _contents(out)
     if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
         # Not at the top: `bus-config` runs at every start of a place in containers.
         from holdfast.console.deploy.home import create_home
@@ -74,7 +78,7 @@ def init(
         found = out.absolute() == state_folder(None)
         deploy = "holdfast deploy" if found else f"holdfast deploy --state {shlex.quote(str(out))}"
         console.print(Text(f"Next: `{deploy}`, or `holdfast join BUNDLE` on each place"))
-        return 0
+        return exit_code(0, changed=renew or _contents(out) != before)
     cluster = load(config, new=True)
     if not (out / OPERATOR).exists():  # Compose runs this again at every start
         validation.refuse_claims(cluster, str(config))
@@ -96,7 +100,16 @@ def init(
     console.print(Text(f"{len(made)} made under {out}; what was there is unchanged"))
     for name in (*cluster.places(), *PEOPLE, "ca"):
         warn_of_ends(out / name)
-    return 0
+    return exit_code(0, changed=bool(made))
+
+
+def _contents(out: Path) -> list[bytes]:
+    """The files at the top of a folder that tell whether a command has changed it."""
+    found = []
+    with suppress(OSError):
+        for pattern in ("*.toml", "*.json", "*.conf"):
+            found += [path.read_bytes() for path in sorted(out.glob(pattern))]
+    return found
 
 
 def _name_shut_out(console: Console, out: Path, cluster: ClusterFile) -> None:
@@ -105,6 +118,7 @@ def _name_shut_out(console: Console, out: Path, cluster: ClusterFile) -> None:
             console.print(Text(f"{place} is shut out: `holdfast keys admit {place}` gives it keys"))
 
 
+@framed
 def bus_config(
     *,
     config: Annotated[Path, Parameter(name=["--config", "-c"])],
@@ -144,7 +158,7 @@ def bus_config(
         raise ConfigError(str(config), in_order(file, local))
     files = credentials.bus_files(cluster, place, secrets, str(store))
     tls = credentials.server_tls(secrets)
-    folder(out)
+    before = _contents(folder(out))
     group = known_group(out) if user is None else group_of(user)
     for name, content in files.items():
         write(out / name, content, group=group)
@@ -153,11 +167,11 @@ def bus_config(
         admit(group, read=[out, *proofs], enter=[secrets] if tls else [])
         for closed in sorted({*closed_to(user, out), *(closed_to(user, secrets) if tls else ())}):
             text = f"! {user} cannot enter {closed}: move the files to a folder that it can enter"
-            Console(highlight=False, soft_wrap=True).print(Text(text, style="yellow"))
+            report(text, style="yellow")
     warn_of_ends(secrets)
     if tls:
         _warn_unlisted(secrets, place)
-    return 0
+    return exit_code(0, changed=_contents(out) != before)
 
 
 def _warn_unlisted(secrets: Path, place: str) -> None:
@@ -167,14 +181,14 @@ def _warn_unlisted(secrets: Path, place: str) -> None:
             if not current.counts(place, path.read_bytes()):
                 text = f"warning: {path} is not in {pins.FILE}, so it is refused"
                 cure = f"cure: copy {pins.FILE} of `holdfast init` to all places, and repeat this"
-                Console(stderr=True, soft_wrap=True).print(Text(f"{text}\n{cure}", "yellow"))
+                warn(f"{text}\n{cure}")
 
 
 def warn_of_ends(folder: Path) -> None:
     """Say on standard error which certificates in a folder end soon, or have ended."""
     now = datetime.now(UTC)
     ends = ending(folder, now)
-    console = Console(stderr=True, highlight=False, soft_wrap=True)
+    console = Console(stderr=True, soft_wrap=True)
     for one in ends:
         console.print(Text(f"warning: {one.describe(now)}", "yellow"))
     if ends:

@@ -1,6 +1,5 @@
 """`holdfast keys`: list the keys of a cluster, shut a place out, and admit it again."""
 
-import sys
 from pathlib import Path
 
 import msgspec
@@ -9,15 +8,16 @@ from cyclopts import App
 from holdfast.bus.certificates import held
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
-from holdfast.console.commands.keys_rotate import rotate
+from holdfast.client.terminal import Console, print_json
+from holdfast.console.frame.endings import exit_code
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.keys import revocation
 from holdfast.console.keys.distribution import KeyFolder, find, opened
+from holdfast.console.keys.rotation.procedure import NAMES_ONLY, USUAL, How, What, carry_out
 from holdfast.console.provision import key_list
 from holdfast.keys import operators, pins
 
 app = App(name="keys", help="List, revoke and replace the cluster's keys.")
-app.command(rotate)
 
 
 class Holder(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,14 +50,13 @@ def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     listed = pins.read(folder.path)
     holders, revision = _holders(folder, listed), listed.revision if listed else 0
     if json:
-        found = {"revision": revision, "tls": folder.tls, "holders": holders}
-        sys.stdout.write(f"{msgspec.json.encode(found).decode()}\n")
+        print_json(revision=revision, tls=folder.tls, holders=holders)
         return 0
     table = Table("NAME", "KIND", "KEYS", "EXPIRES", "CERTIFICATES", box=None, pad_edge=False)
     for one in holders:
         expires = (one.expires or "-")[:10]
         table.add_row(one.name, one.kind, str(len(one.keys)), expires, _certificates(folder, one))
-    console = Console(highlight=False, markup=False)
+    console = Console(markup=False)
     console.print(table)
     none = "no list yet: `holdfast upgrade` makes it, or the first change of keys"
     console.print(f"revision {revision}" if listed else none)
@@ -103,6 +102,8 @@ def _certificates(folder: KeyFolder, holder: Holder) -> str:
 
 
 @app.command
+@framed
+@with_reason("keys revoke")
 async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     """Make a place's keys and certificates useless, without contacting it.
 
@@ -118,10 +119,13 @@ async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_C
         Revoke it even if it runs groups, or if the majority needs its vote.
     """
     with opened(which) as folder:
-        return await revocation.revoke(folder, place, force=force)
+        new = place not in key_list.shut_out(folder.path)
+        return exit_code(await revocation.revoke(folder, place, force=force), changed=new)
 
 
 @app.command
+@framed
+@with_reason("keys admit")
 async def admit(
     place: str, package: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER
 ) -> int:
@@ -138,3 +142,23 @@ async def admit(
     """
     with opened(which) as folder:
         return await revocation.admit(folder, place, package)
+
+
+@app.command
+@framed
+@with_reason("keys rotate")
+async def rotate(
+    *names: str, what: What = NAMES_ONLY, how: How = USUAL, which: Which = DEFAULT_CLUSTER
+) -> int:
+    """Replace keys, the route token or the authority, place by place. Nothing is restarted.
+
+    The cluster works after each step. If the command is interrupted, run it again.
+    Exit code 0: done, or paused for people to fetch their folders; 1: not confirmed, or stopped at
+    a step, and it says why.
+
+    Parameters
+    ----------
+    names
+        Whose keys and certificates are replaced: places, operators, `reader`, NBD clients.
+    """
+    return await carry_out(names, what, how, which)

@@ -1,21 +1,24 @@
 """`holdfast lead`: hand the deciders' leadership, and the streams', to a place."""
 
-import msgspec
-
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import move_stream_leaders
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.client.leader import hand_over
-from holdfast.client.terminal import Console
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which, connected
+from holdfast.client.leader import TAKE_OVER_TIMEOUT, hand_over
+from holdfast.client.terminal import print_json, report
 from holdfast.config.model import ClusterFile
+from holdfast.console.frame.results import framed, with_reason
 
 
+@framed
+@with_reason("lead")
 async def lead(
     place: str,
     /,
     *,
     streams: bool = False,
     json: bool = False,
+    timeout: Timeout = TAKE_OVER_TIMEOUT,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Hand the deciders' leadership to a place, e.g. before maintenance. Moves no workload.
@@ -27,21 +30,19 @@ async def lead(
     streams
         Make it the leader of the bus's streams, too.
     json
-        Print the outcome as JSON: {leader, streams}; `streams`: whether it leads those, too.
+        Print the outcome as JSON: done, changed, leader and streams.
+    timeout
+        How long to wait for the new leader: seconds, or a duration such as 2m.
     """
     where = which.find()
-    bus = await where.connect()
-    try:
-        await hand_over(bus, place)
+    async with connected(where) as bus:
+        changed = await hand_over(bus, place, timeout)
         if streams:
             await _move_streams(bus, where.cluster, place)
-    finally:
-        await bus.close()
-    console = Console(highlight=False)
     if json:
-        console.out(msgspec.json.encode({"leader": place, "streams": streams}).decode())
+        print_json(done=True, changed=changed or streams, leader=place, streams=streams)
     else:
-        console.print(f"{place} leads")
+        report(f"{place} leads")
     return 0
 
 

@@ -1,25 +1,21 @@
 """`holdfast maintenance`, `group clear`, `node clear`: set, list and end overrides."""
 
 import getpass
-from typing import Annotated
 
-import msgspec
-from cyclopts import Parameter
 from rich.markup import escape
 
-from holdfast.client.arguments import duration
-from holdfast.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
-from holdfast.client.leader import STORED_WITHIN, status_where, store_override
+from holdfast.client.arguments import LONGEST_MAINTENANCE, For, Timeout, duration
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, connected
+from holdfast.client.leader import STORED_WITHIN, read_status, store_override
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json, report
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import ClearRequest, MaintenanceRequest, MarkStatus
 
-LONGEST = 31 * 86_400
-For = Annotated[str, Parameter(name="--for")]
 
-
+@framed
 async def on(
     *,
     lasts: For,
@@ -28,6 +24,7 @@ async def on(
     group: str | None = None,
     network: bool = False,
     json: bool = False,
+    timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Begin, or change, a maintenance of the cluster, or of one node or group. It always expires.
@@ -49,6 +46,8 @@ async def on(
         Meanwhile a group starts elsewhere only when its node is proven to be off.
     json
         Print the outcome as JSON.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
     """
     if network and (node is not None or group is not None):
         raise HoldfastError(
@@ -56,7 +55,7 @@ async def on(
             place="--network",
             cure="leave --node and --group out",
         )
-    seconds = duration(lasts, "--for", LONGEST)
+    seconds = duration(lasts, "--for", LONGEST_MAINTENANCE)
     if not 0 < len(reason) <= 1000:
         raise HoldfastError(
             f"{len(reason)} characters", place="--reason", cure="say it in 1 to 1000 characters"
@@ -72,15 +71,18 @@ async def on(
         operator=getpass.getuser(),
         network=network,
     )
-    return await _carry_out(where, request, json=json)
+    return await _carry_out(where, request, timeout, json=json)
 
 
+@framed
+@with_reason("maintenance off")
 async def off(
     *,
     node: str | None = None,
     group: str | None = None,
     network: bool = False,
     json: bool = False,
+    timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """End maintenance. The decider acts on the current state at once.
@@ -97,11 +99,13 @@ async def off(
         End work on the network. The same as giving neither --node nor --group.
     json
         Print the outcome as JSON.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
     """
     where = which.find()
     scope, name = _about(where, None if network else node, None if network else group)
     request = MaintenanceRequest(action="off", scope=scope, name=name, operator=getpass.getuser())
-    return await _carry_out(where, request, json=json)
+    return await _carry_out(where, request, timeout, json=json)
 
 
 async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
@@ -112,22 +116,26 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     json
         Print a list of {kind, scope, name, reason, operator, incident, left}; `left` in seconds.
     """
-    bus = await which.connect()
-    try:
-        reply = await status_where(bus, lambda _: True, STORED_WITHIN)
-    finally:
-        await bus.close()
-    if reply is None:
-        raise _nobody()
-    console = Console(highlight=False)
+    async with connected(which) as bus:
+        reply = await read_status(bus, STORED_WITHIN)
+    console = Console()
     if json:
-        console.out(msgspec.json.encode(reply.marks).decode())
+        print_json(reply.marks)
     else:
         console.print(marks(reply.marks) if reply.marks else "nothing is in maintenance")
     return 0
 
 
-async def clear_group(group: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+@framed
+@with_reason("group clear")
+async def clear_group(
+    group: str,
+    /,
+    *,
+    json: bool = False,
+    timeout: Timeout = STORED_WITHIN,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
     """Forget a group's failures. Its quarantine ends, and it may run on any of its nodes again.
 
     Recovery tries again to restore a `guest_service` that it has given up. Differences between the
@@ -141,12 +149,23 @@ async def clear_group(group: str, /, *, json: bool = False, which: Which = DEFAU
         The group.
     json
         Print the outcome as JSON.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
     """
     request = ClearRequest(scope="group", name=group, operator=getpass.getuser())
-    return await _carry_out(which.find(), request, json=json)
+    return await _carry_out(which.find(), request, timeout, json=json)
 
 
-async def clear_node(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+@framed
+@with_reason("node clear")
+async def clear_node(
+    node: str,
+    /,
+    *,
+    json: bool = False,
+    timeout: Timeout = STORED_WITHIN,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
     """Forget a node's failures, and end its quarantine.
 
     Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
@@ -157,9 +176,11 @@ async def clear_node(node: str, /, *, json: bool = False, which: Which = DEFAULT
         The node.
     json
         Print the outcome as JSON.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
     """
     request = ClearRequest(scope="node", name=node, operator=getpass.getuser())
-    return await _carry_out(which.find(), request, json=json)
+    return await _carry_out(which.find(), request, timeout, json=json)
 
 
 def marks(found: list[MarkStatus]) -> Table:
@@ -187,26 +208,17 @@ def _about(where: Target, node: str | None, group: str | None) -> tuple[Scope, s
 
 
 async def _carry_out(
-    where: Target, request: MaintenanceRequest | ClearRequest, *, json: bool
+    where: Target, request: MaintenanceRequest | ClearRequest, timeout: float, *, json: bool
 ) -> int:
-    bus = await where.connect()
-    try:
-        outcome = await store_override(bus, request)
-    finally:
-        await bus.close()
-    console = Console(highlight=False)
+    async with connected(where) as bus:
+        outcome = await store_override(bus, request, timeout)
+    console = Console()
     if json:
-        console.out(msgspec.json.encode(outcome).decode())
+        print_json(outcome)
+    elif outcome["done"] and not outcome["incident"]:
+        report(f"{outcome['reason']}: nothing is changed")
     elif outcome["done"]:
         console.print(f"[green]done[/] [dim]incident {outcome['incident']}[/]")
     else:
         console.print(f"[bold red]not done:[/] {escape(outcome['reason'])}")
     return 0 if outcome["done"] else 1
-
-
-def _nobody() -> Unreachable:
-    return Unreachable(
-        "no decider answered",
-        place="ha.admin.decider",
-        cure="check `holdfast status` for a leader",
-    )

@@ -3,15 +3,14 @@
 import getpass
 from typing import Annotated
 
-import msgspec
 from cyclopts import Parameter
 
 from holdfast.client import notifier
 from holdfast.client.arguments import Reason, duration, local_time
 from holdfast.client.configurations import newest, wait_loaded
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which, connected
 from holdfast.client.leader import read_status
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import print_json, report, warn
 from holdfast.errors import HoldfastError
 from holdfast.history.channels import summary
 from holdfast.wire.notifier import LONGEST_ACKNOWLEDGEMENT
@@ -44,21 +43,21 @@ async def ack(
     seconds = duration(lasts, "--for", LONGEST_ACKNOWLEDGEMENT)
     if not reason:
         raise HoldfastError("it is empty", place="--reason", cure="say what is being done")
-    console, bus = Console(highlight=False), await which.connect()
     try:
-        trouble = await notifier.acknowledge(
-            bus, incident, seconds=seconds, operator=getpass.getuser(), reason=reason
-        )
+        async with connected(which) as bus:
+            trouble = await notifier.acknowledge(
+                bus, incident, seconds=seconds, operator=getpass.getuser(), reason=reason
+            )
     except notifier.NotAcknowledged as error:
         if json:
-            console.out(_json({"done": False, "incident": None, "reason": error.problem}))
+            print_json(done=False, changed=False, incident=None, reason=error.problem)
         else:
-            Console(highlight=False, stderr=True).out(str(error))
+            warn(str(error))
         return 1
-    finally:
-        await bus.close()
-    outcome = {"done": True, "incident": trouble.key, "reason": "", "trouble": trouble}
-    console.out(_json(outcome) if json else summary(trouble))
+    if json:
+        print_json(done=True, changed=True, incident=trouble.key, reason="", trouble=trouble)
+    else:
+        report(summary(trouble))
     return 0
 
 
@@ -70,21 +69,18 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     json
         Print them as JSON.
     """
-    console, bus = Console(highlight=False), await which.connect()
-    try:
+    async with connected(which) as bus:
         troubles = (await notifier.open_troubles(bus, notifier.ANSWERED_WITHIN)).troubles
-    finally:
-        await bus.close()
     if json:
-        console.out(_json(troubles))
+        print_json(troubles)
         return 0
     for one in troubles:
-        console.out(f"{one.key}  {one.severity} since {local_time(one.since)}")
-        console.out(f"  {summary(one)}")
+        report(f"{one.key}  {one.severity} since {local_time(one.since)}")
+        report(f"  {summary(one)}")
         if one.command:
-            console.out(f"  {one.command}")
+            report(f"  {one.command}")
     if not troubles:
-        console.out("nothing is open")
+        report("nothing is open")
     return 0
 
 
@@ -102,9 +98,8 @@ async def try_channel(
     json
         Print the answers as JSON.
     """
-    console, where = Console(highlight=False), which.find()
-    bus = await where.connect()
-    try:
+    where = which.find()
+    async with connected(where) as bus:
         try:
             number = (await read_status(bus)).configuration
             cluster = await newest(bus, where.cluster, number)
@@ -116,15 +111,9 @@ async def try_channel(
             cure = f"name one of: {', '.join(names)}" if names else "add one under [notifications]"
             raise HoldfastError("there is no such channel", place=channel, cure=cure)
         replies = await notifier.try_channel(bus, cluster.places(), channel, getpass.getuser())
-    finally:
-        await bus.close()
     if json:
-        console.out(_json(replies))
+        print_json(replies)
     for one in () if json else replies:
         outcome = "accepted the test" if one.accepted else "did not get the test"
-        console.out(": ".join(filter(None, [f"{channel} {outcome} from {one.place}", one.answer])))
+        report(": ".join(filter(None, [f"{channel} {outcome} from {one.place}", one.answer])))
     return 0 if all(one.accepted for one in replies) else 1
-
-
-def _json(value: object) -> str:
-    return msgspec.json.encode(value).decode()

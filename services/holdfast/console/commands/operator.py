@@ -4,16 +4,16 @@ import asyncio
 import os
 from pathlib import Path
 
-import msgspec
 from rich.text import Text
 
 from holdfast.client import arguments
-from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, read_local_state
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, connected, read_local_state
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json, report, warn
 from holdfast.console.config import retired, verified
 from holdfast.console.deploy.machine import CLUSTER
-from holdfast.console.deploy.running import report
+from holdfast.console.frame.endings import exit_code
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.keys import distribution, people
 from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.provision.operators import SIGNER
@@ -24,6 +24,8 @@ from holdfast.keys.operators import OPERATOR, Operator, Operators
 ASK_WITHIN = 15.0
 
 
+@framed
+@with_reason("operator add")
 async def add(name: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
     """Give a person a key of their own, under whose name all their requests are recorded.
 
@@ -43,7 +45,7 @@ async def add(name: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
         code = (await distribution.distribute(folder)).report()
     if not made:
         report(f"{name} is an operator already; `holdfast keys rotate` replaces a key")
-        return code
+        return exit_code(code, changed=False)
     report(f"{name} is an operator", style="green")
     report(f"give {name} the folder {own}, as carefully as a root password")
     report("they name it with --state, or in HOLDFAST_HOME")
@@ -58,6 +60,8 @@ def _cluster_file(folder: KeyFolder, which: Which) -> Path:
     return which.config or Path(os.environ.get("HOLDFAST_CONFIG") or folder.path / CLUSTER)
 
 
+@framed
+@with_reason("operator remove")
 async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER) -> int:
     """Retire a person's key, or the shared one: it signs nothing new, and cannot enter the bus.
 
@@ -74,7 +78,8 @@ async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER)
         Default: the only other one.
     """
     with distribution.opened(which) as folder:
-        if people.signs_for_folder(operators.read(folder.path), name):
+        before = operators.read(folder.path)
+        if people.signs_for_folder(before, name):
             await distribution.try_new_certificates(folder)
         if heir := people.remove(folder, name, use):
             report(f"{folder.path} has a new key, and signs as {heir} from now on")
@@ -92,7 +97,7 @@ async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER)
             return 1
     code = outcome.report()
     report(f"the key of {name} is retired", style="yellow" if code else "green")
-    return code
+    return exit_code(code, changed=operators.read(folder.path).operators != before.operators)
 
 
 async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
@@ -105,7 +110,7 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
         user, state, added_at and retired_at of each.
     """
     listed = await _newest(which.find())
-    console = Console(highlight=False)
+    console = Console()
     if json:
         entries = [
             {"name": one.name, "key": one.key, "user": one.user, "state": _state(one)}
@@ -113,7 +118,7 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
             for one in listed.operators
         ]
         found = {"unsigned_requests": listed.unsigned, "operators": entries}
-        console.out(msgspec.json.encode(found).decode())
+        print_json(found)
     else:
         _show(listed, console)
     return 0
@@ -124,14 +129,11 @@ async def _newest(where: Target) -> Operators:
     if not (where.secrets / SIGNER).exists():
         try:
             async with asyncio.timeout(ASK_WITHIN):
-                bus = await where.connect()
-                try:
+                async with connected(where) as bus:
                     return await verified.current_operators(bus, where.secrets)
-                finally:
-                    await bus.close()
         except (TimeoutError, HoldfastError):
             note = "the cluster does not answer to this key, so the list may be outdated"
-            Console(stderr=True, soft_wrap=True).print(Text(note, "yellow"))
+            warn(note)
     return verified.known_operators(where.secrets)
 
 

@@ -1,23 +1,24 @@
 """`holdfast protect`: finds the named service, shows its group, and takes it over."""
 
 import os
-import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from holdfast.client.arguments import Reason, Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
+from holdfast.client.arguments import Reason, Timeout, Yes
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.terminal import Console, plain
 from holdfast.console.config import verified
-from holdfast.console.protect.data_move import LONGEST_MOVE
+from holdfast.console.frame.endings import require_terminal
+from holdfast.console.frame.results import framed
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Found, as_name
 from holdfast.console.protect.guest.disks import Side
 from holdfast.console.protect.guest.finding import find_guest
 from holdfast.console.protect.guest.switching import Switch
+from holdfast.console.protect.mover import LONGEST_MOVE
 from holdfast.console.protect.proposal import GroupOptions
 from holdfast.console.protect.running import Run
 from holdfast.errors import HoldfastError
@@ -164,6 +165,7 @@ class Moving:
 STAYING, WHOLE = Moving(), Selection()
 
 
+@framed
 async def protect(
     service: str,
     /,
@@ -175,7 +177,7 @@ async def protect(
     moving: Moving = STAYING,
     dry_run: bool = False,
     verbose: bool = False,
-    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    yes: Yes = False,
     reason: Reason = "",
     timeout: Timeout = 30.0,
     which: Which = DEFAULT_CLUSTER,
@@ -203,24 +205,19 @@ async def protect(
         Show the group, and change nothing.
     verbose
         Also show the group's keys, each configuration, and the steps of the rehearsal.
-    yes
-        Do not ask.
     reason
         Why, for the record and for `config history`.
     timeout
         How long to wait for each step: seconds, or a duration such as 2m.
     """
     options = _options(group, nodes, address, moving.checked(), selection)
-    if not (yes or dry_run or sys.stdin.isatty()):
-        cure = "look at --dry-run, then give --yes"
-        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
-    console = Console(highlight=False, markup=False, soft_wrap=True)
+    require_terminal(unless=yes or dry_run)
+    console = plain()
     details = console if verbose else Console(quiet=True, markup=False)
     where = which.find()
     found = await find_whole(service, selection)
     _check_options(found, address, selection, moving)
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         now = await verified.fetch(bus, where)
         run = Run(
             bus=bus,
@@ -237,8 +234,6 @@ async def protect(
         if isinstance(found.service, VmResource):
             return await run.guest(found, options, Switch(found.name, moving.newer))
         return await run.service(found, options)
-    finally:
-        await bus.close()
 
 
 def _options(

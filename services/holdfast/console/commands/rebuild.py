@@ -3,24 +3,25 @@
 import dataclasses
 import os
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NoReturn
 
 from cyclopts import Parameter
 
+from holdfast.client import recording
+from holdfast.client.arguments import Yes
 from holdfast.client.connection import state_folder
+from holdfast.client.terminal import report
 from holdfast.config.load import load
-from holdfast.console.commands import keys_rotate
-from holdfast.console.commands.replace import Replacement, confirm_off
 from holdfast.console.deploy import cluster_file, custody
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import or_own
+from holdfast.console.deploy.flags import Fence
 from holdfast.console.deploy.home import SETTINGS, Home, Settings, exclusive
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
 from holdfast.console.deploy.remote import Remote
-from holdfast.console.deploy.rollout import USUAL, Options, begin
-from holdfast.console.deploy.running import AGAIN, report
+from holdfast.console.deploy.rollout import begin
+from holdfast.console.deploy.running import AGAIN, USUAL, Options
 from holdfast.console.disaster import (
-    asking,
     key_folder,
     local,
     rebuild_plan,
@@ -29,9 +30,12 @@ from holdfast.console.disaster import (
     survivors,
 )
 from holdfast.console.disaster import new_records as recreating
-from holdfast.console.disaster.asking import ASK, Consent, Fence
 from holdfast.console.disaster.rebuild_plan import NEW_KEYS, Plan
+from holdfast.console.disaster.replacement import Replacement, confirm_off
 from holdfast.console.disaster.survivors import Machines, Survivor
+from holdfast.console.frame.endings import Unchanged, confirm
+from holdfast.console.frame.results import framed
+from holdfast.console.keys.rotation import procedure as rotation
 from holdfast.console.provision.files import delete_folder, folder, unwritable
 from holdfast.console.provision.unfinished import rotating
 from holdfast.errors import HoldfastError
@@ -59,8 +63,9 @@ class How:
 AS_FOUND = How()
 
 
+@framed
 async def rebuild(
-    *places: str, how: How = AS_FOUND, consent: Consent = ASK, options: Options = USUAL
+    *places: str, how: How = AS_FOUND, yes: Yes = False, options: Options = USUAL
 ) -> int:
     """Make a whole cluster again, with new keys, after a rescue or when the keys are lost.
 
@@ -88,15 +93,14 @@ async def rebuild(
     machines = await survivors.find(parsed(text), user)
     try:
         if plan and not any(one.mark().running() for one in machines.survivors.values()):
-            if consent.declines(["An interrupted rebuild goes on, with its plan."], "Go on?"):
-                return consent.declined
+            report("An interrupted rebuild goes on, with its plan.")
+            await confirm("Go on?", yes=yes, dry_run=options.dry_run)
         else:
-            plan = replace(await _plan(text, source, machines, how, user), reason=consent.reason)
+            plan = replace(await _plan(text, source, machines, how, user), reason=options.reason)
             if not plan.new_records and (home / REGISTER).exists():
-                return _not_needed(plan, home)
-            shown = rebuild_plan.lines(plan, machines, home)
-            if consent.declines(shown, "Rebuild it?"):
-                return consent.declined
+                _not_needed(plan, home)
+            report("\n".join(rebuild_plan.lines(plan, machines, home)))
+            await confirm("Rebuild it?", yes=yes, dry_run=options.dry_run)
             with exclusive(folder(home)):
                 plan = await _prepare(plan, home, machines, how, options)
         await _carry_out(plan, home, how, options)
@@ -179,13 +183,13 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
     return replace(plan, text=as_bytes(text), copies=chosen)
 
 
-def _not_needed(plan: Plan, home: Path) -> int:
+def _not_needed(plan: Plan, home: Path) -> NoReturn:
     for name in plan.blank:
         cure = f"run `holdfast replace {name}`; if these keys are outdated, give a new --state"
         raise HoldfastError("has keys, and the cluster has a leader", place=str(home), cure=cure)
     report(f"nothing was changed: the cluster has a leader, and {home} has keys")
     report("For lost records give --new-records, and for outdated keys a new folder with --state.")
-    return 0
+    raise Unchanged
 
 
 async def _prepare(plan: Plan, home: Path, machines: Machines, how: How, options: Options) -> Plan:
@@ -222,10 +226,10 @@ async def _carry_out(plan: Plan, home: Path, how: How, options: Options) -> None
         bus, file = (await rollout.cluster()).bus, parsed(rollout.text)
         for count, one in list(enumerate(plan.rescues, 1))[plan.recorded :]:
             about = {"group": one.group, "node": one.node, "by": one.operator, "at": one.at}
-            await asking.record(bus, file, "rescue", **about, reason=one.reason, loss=one.loss)
+            await recording.record(bus, file, "rescue", **about, reason=one.reason, loss=one.loss)
             replace(plan, recorded=count).store(home)
         about = {"source": plan.source, "records": "new" if plan.new_records else "kept"}
-        await asking.record(
+        await recording.record(
             bus, file, "rebuild", **about, discard=",".join(plan.discard), reason=plan.reason
         )
         delete_folder(home / rebuild_plan.FOLDER)
@@ -250,7 +254,7 @@ async def _with_old_records(plan: Plan, home: Path, package: Path | None, option
                 job = Replacement(rollout, in_use, name, found, options)
                 job.plan(await (await rollout.cluster()).status())
                 await job.carry_out(plan.reason)
-    how = keys_rotate.How(yes=True, pause=False, timeout=options.timeout)
-    what = keys_rotate.What(everything=not rotating(home))
-    if await keys_rotate.rotate(what=what, how=how, which=Home(home).which):
+    how = rotation.How(yes=True, pause=False, timeout=options.timeout)
+    what = rotation.What(everything=not rotating(home))
+    if await rotation.carry_out((), what, how, Home(home).which):
         raise HoldfastError("the lost keys still count", place="rebuild", cure=AGAIN)

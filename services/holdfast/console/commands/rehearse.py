@@ -1,16 +1,20 @@
 """`holdfast rehearse`: start a group on a standby, in isolation, while production runs."""
 
+import asyncio
+
 import msgspec
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.leader import read_status
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import did_you_mean
 from holdfast.console import rehearsing
+from holdfast.console.frame.results import framed
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
 from holdfast.wire.rehearsals import LONGEST_COMMAND, Result
@@ -19,6 +23,7 @@ _STYLES = ("green", "bold red", "yellow")
 """By exit code."""
 
 
+@framed
 async def rehearse(
     group: str,
     /,
@@ -26,6 +31,7 @@ async def rehearse(
     on: str | None = None,
     run: str | None = None,
     json: bool = False,
+    timeout: Timeout = 3600.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Start a group on a standby, without a network and on a throw-away view of its data.
@@ -46,19 +52,24 @@ async def rehearse(
         record keeps the command, but not its output.
     json
         Print the result as JSON.
+    timeout
+        How long to wait for the result, and then cancel: seconds, or a duration such as 2m.
     """
     if run is not None:
         _check_command(run)
     target = which.find()
-    bus = await target.connect()
-    try:
-        rehearsed = await _rehearse(bus, target.cluster, group, on, run or "")
-    finally:
-        await bus.close()
-    console, code = Console(highlight=False, soft_wrap=True), rehearsed.exit_code
+    async with connected(target) as bus:
+        try:
+            async with asyncio.timeout(timeout):
+                rehearsed = await _rehearse(bus, target.cluster, group, on, run or "")
+        except TimeoutError:
+            reason = f"no result within {timeout:g} s"
+            late = Result(outcome="interrupted", reason=reason, cure="raise --timeout")
+            rehearsed = rehearsing.Rehearsed(group=group, node=on or "", result=late)
+    console, code = Console(soft_wrap=True), rehearsed.exit_code
     if json:
         about = msgspec.to_builtins(rehearsed)
-        console.out(msgspec.json.encode(about.pop("result") | about | {"exit_code": code}).decode())
+        print_json(about.pop("result") | about | {"exit_code": code})
     else:
         verdict, *rest = rehearsing.lines(rehearsed)
         console.print(Text(verdict, _STYLES[code]), *map(Text, rest), sep="\n")
@@ -86,7 +97,7 @@ async def _rehearse(
     node = _standby(cluster, status, group, on)
     if isinstance(node, Result):
         return rehearsing.Rehearsed(group=group, node=on or "", result=node)
-    progress = Console(stderr=True, highlight=False, soft_wrap=True)
+    progress = Console(stderr=True, soft_wrap=True)
     return await rehearsing.rehearse(
         bus, group, node, run, lambda step: progress.print(Text(f"{node}: {step}", "dim"))
     )

@@ -1,43 +1,33 @@
 """`holdfast replace`: a new machine, disk, store or address for a place, while a majority lives."""
 
-import contextlib
 from pathlib import Path
 
-import msgspec
-
-from holdfast.bus import jetstream
-from holdfast.bus.streams import CALL_TIMEOUT
-from holdfast.bus.subjects import EVENT_STREAM
+from holdfast.client.arguments import Yes
 from holdfast.client.connection import Unreachable
-from holdfast.client.leader import LEADER_WITHIN, read_status, status_where
-from holdfast.console.commands import audit, fence, membership
-from holdfast.console.deploy import cluster_file, custody, disaster_steps
+from holdfast.client.leader import LEADER_WITHIN, read_status
+from holdfast.client.terminal import report
+from holdfast.console.deploy import cluster_file, custody
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import or_own
-from holdfast.console.deploy.machine import read_file
-from holdfast.console.deploy.preflight import heard, owned
-from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
-from holdfast.console.deploy.running import AGAIN, report
-from holdfast.console.disaster import asking, renewing, survivors
-from holdfast.console.disaster.asking import ASK, Consent, Fence
-from holdfast.console.disaster.survivors import Survivor
-from holdfast.console.provision import key_list, shutting_out
+from holdfast.console.deploy.flags import Fence
+from holdfast.console.deploy.rollout import Rollout, begin
+from holdfast.console.deploy.running import USUAL, Options
+from holdfast.console.disaster import survivors
+from holdfast.console.disaster.replacement import Replacement
+from holdfast.console.frame.endings import confirm
+from holdfast.console.frame.results import framed
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import group_entity, volume_entity
-from holdfast.ids import uuid7
-from holdfast.rescue.mark import Mark, rebuilt
 from holdfast.wire import StatusReply
 
-_SEED = "failover_decider.nk"
 
-
+@framed
 async def replace(
     place: str,
     package: Path | None = None,
     /,
     *,
     fence: Fence = (),
-    consent: Consent = ASK,
+    yes: Yes = False,
     options: Options = USUAL,
 ) -> int:
     """Give a place a blank machine, with new keys and fresh copies. Groups keep running.
@@ -64,9 +54,9 @@ async def replace(
             parsed(rollout.text), name, rollout.home.settings().ssh_user
         )
         job = Replacement(rollout, in_use, name, found, options)
-        if consent.declines(job.plan(status), f"Replace {name}?"):
-            return consent.declined
-        await job.carry_out(consent.reason)
+        report("\n".join(job.plan(status)))
+        await confirm(f"Replace {name}?", yes=yes, dry_run=options.dry_run)
+        await job.carry_out(options.reason)
         if found is None:
             report(f"If the old {name} is in other hands, see `Shut a place out` in docs/keys.md")
         custody.warn(rollout.home.path)
@@ -79,162 +69,3 @@ async def _status(rollout: Rollout) -> StatusReply:
     except Unreachable as error:
         error.cure = "this needs a majority; without one, run `holdfast rescue`, then `rebuild`"
         raise
-
-
-async def confirm_off(rollout: Rollout, name: str) -> None:
-    """Let the groups of a lost host start elsewhere. Raises HoldfastError."""
-    cluster = await rollout.cluster()
-
-    def released(now: StatusReply) -> bool:
-        return not owned(now, name)
-
-    def silent(now: StatusReply) -> bool:
-        return released(now) or not heard(now, parsed(rollout.text), name)
-
-    status = await status_where(cluster.bus, silent, LEADER_WITHIN)
-    if status is not None and not released(status):
-        await fence.confirm(name, which=rollout.home.which)
-    if status is None or not await status_where(cluster.bus, released, cluster.timeout):
-        raise HoldfastError("its groups have not left it", place=name, cure=AGAIN)
-
-
-class Replacement:
-    """Of one place, by the machine that was `found` at its address. Raises HoldfastError."""
-
-    def __init__(
-        self, rollout: Rollout, in_use: str, name: str, found: Survivor | None, options: Options
-    ) -> None:
-        self._rollout, self._in_use, self._name, self._options = rollout, in_use, name, options
-        self._found, self._file, self._folder = found, parsed(rollout.text), rollout.home.path
-        self._address = self._file.places()[name].address
-        self._old_address = parsed(in_use).places()[name].address
-        self._volumes = renewing.copies_on(self._file, name)
-        self._outdated = bool(found and found.rebuilt().epoch < rebuilt(self._folder).epoch)
-        """The machine is of the cluster before the last rebuild."""
-        self._keeps_keys = (
-            found is not None
-            and name not in key_list.shut_out(self._folder)
-            and read_file(self._folder / name / _SEED) in ("", found.found["secrets"].get(_SEED))
-            and parsed(found.text()).places()[name].address == self._address
-        )
-        self._lost = False
-        """The operator was told that the old machine must be off."""
-
-    def plan(self, status: StatusReply) -> list[str]:
-        """What will be done."""
-        name, groups = self._name, ", ".join(owned(status, self._name))
-        if self._found and (rescued := ", ".join(self._found.mark().running())):
-            cure = f"`holdfast rebuild` keeps that data, and with `--discard {name}` gives it up"
-            raise HoldfastError(f"has rescued {rescued}", place=name, cure=cure)
-        if self._keeps_keys:
-            lines = [f"{name} keeps its machine and keys. A lost copy or bus store is renewed."]
-        elif self._found:
-            lines = [f"{name} gets new keys, and is restarted at {self._address}."]
-        else:
-            lines = [f"The blank machine at {self._address} becomes {name}, with new keys."]
-            moves = self._address != self._old_address
-            self._lost = not (moves and heard(status, self._file, name))
-            old = "You confirm that the old machine is off for good."
-            lines.append(f"  {old if self._lost else 'Holdfast is removed from the old machine.'}")
-            lines += [f"  It gets a fresh copy of {one}." for one in self._volumes]
-        if groups and not self._keeps_keys:
-            lines.append(f"  {groups} will start on another host.")
-        if self._address != self._old_address:
-            lines.append("  The other places are restarted one at a time, while their groups run.")
-        return lines
-
-    async def carry_out(self, reason: str) -> None:
-        """Each step looks at what is there, so a second run goes on where the first one ended."""
-        rollout, name = self._rollout, self._name
-        cluster = await rollout.cluster()
-        if self._lost:
-            await confirm_off(rollout, name)
-        await self._ignore_expected()
-        if self._keeps_keys:
-            await self._renew_store()
-        else:
-            await self._give_new_keys()
-        cluster.absent.discard(name)
-        await rollout.survey()
-        await rollout.prepare()
-        await rollout.change(advises=False)
-        ours = next(one for one in rollout.places if one.name == name)
-        await ours.remote.run(rollout.steps.ready, ours.files)
-        if rollout.base is not None:
-            rollout.base = await cluster.store_configuration(
-                rollout.text, rollout.base, edited=True
-            )
-        await renewing.renew(cluster.bus, self._file, name, self._volumes)
-        await renewing.await_copies(cluster.bus, name, self._volumes)
-        await rollout.finish()
-        shutting_out.note_move(self._folder, name, None)
-        await rollout.install_keys(rollout.places)
-        await asking.record(
-            cluster.bus, self._file, "replace", place=name, address=self._address, reason=reason
-        )
-        await audit.audit_acknowledge(name, reason=reason or "replaced", which=rollout.home.which)
-
-    async def _ignore_expected(self) -> None:
-        """Until the copies are renewed, no restart waits for what that will cure."""
-        cluster = await self._rollout.cluster()
-        down = [one.group for one in (await cluster.status()).groups if one.phase != "active"]
-        cluster.ignored |= {*map(volume_entity, self._volumes), *map(group_entity, down)}
-
-    async def _renew_store(self) -> None:
-        rollout, name = self._rollout, self._name
-        cluster = await rollout.cluster()
-        if not await _records_are_kept(rollout):
-            cure = "start the other nats-servers; if their stores are lost, too, run "
-            cure += "`holdfast rebuild --new-records`"
-            raise HoldfastError("no majority keeps the records", place=name, cure=cure)
-        reported = f"the nats-server of {name} " in (await cluster.status()).notices.get(name, "")
-        remote, files = (
-            rollout.home.remote(rollout.text, name),
-            rollout.home.bundle(rollout.text, name),
-        )
-        if done := await remote.run(disaster_steps.renew_store, files, reported):
-            report(f"{name}: {done}")
-
-    async def _give_new_keys(self) -> None:
-        rollout, name = self._rollout, self._name
-        cluster = await rollout.cluster()
-        if key_list.stored(self._folder).left.get(name) == self._address:
-            shutting_out.note_move(self._folder, name, None)
-        shutting_out.require_new_keys_possible(self._folder)
-        if not (self._folder / name / _SEED).exists() and not self._found:
-            shutting_out.give_new_keys(self._folder, self._file, name)  # a bundle needs keys
-        await rollout.try_new_certificates(also=name)
-        await rollout.survey(also=name, rebuilds=True)
-        await rollout.prepare(running=False)
-        ours = next(one for one in rollout.places if one.name == name)
-        if not self._lost and heard(await cluster.status(), self._file, name):
-            await cluster.empty(name)
-            await cluster.move_leader_off(name, self._file)
-            await cluster.settled()
-            if not self._found:
-                await membership.retire(rollout, self._in_use, name, self._options, gone=False)
-        if self._found:
-            await membership.require_empty(rollout, name)
-            if self._outdated:
-                mark = msgspec.json.encode(Mark(id=uuid7(), ending=True)).decode()
-                await ours.remote.run(
-                    disaster_steps.halt, mark, ours.environment, name in self._file.nodes
-                )
-            await ours.remote.run(disaster_steps.stop_services)
-        await membership.retire(rollout, rollout.text, name, self._options, gone=True)
-        if self._address != self._old_address:
-            shutting_out.note_move(self._folder, name, self._old_address)
-        shutting_out.give_new_keys(self._folder, self._file, name)
-        await membership.tell_others(rollout, name)
-        if self._found and (self._outdated or self._found.mark().id):
-            await ours.remote.run(disaster_steps.reset, ours.files)
-
-
-async def _records_are_kept(rollout: Rollout) -> bool:
-    cluster = await rollout.cluster()
-    with contextlib.suppress(HoldfastError):
-        info = await jetstream.api(
-            cluster.bus, f"STREAM.INFO.{EVENT_STREAM}", {}, timeout=CALL_TIMEOUT
-        )
-        return bool(info.get("cluster", {}).get("leader"))
-    return False

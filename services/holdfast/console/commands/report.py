@@ -8,7 +8,7 @@ import msgspec
 from rich.text import Text
 
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.console.doctor import access, archive, collecting
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
@@ -47,11 +47,9 @@ async def report(
             await made.collect(asker)
         progress.update(2, note="packing")
         contents = made.save(file)
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
     if json:
-        console.out(
-            msgspec.json.encode({"file": str(file), **msgspec.structs.asdict(contents)}).decode()
-        )
+        print_json({"file": str(file), **msgspec.structs.asdict(contents)})
     else:
         console.print(
             Text(f"{file}: cluster {contents.cluster}, {contents.events} events", "green")

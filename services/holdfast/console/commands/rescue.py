@@ -7,14 +7,16 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.checks.names import endpoint
-from holdfast.client.arguments import Timeout
+from holdfast.client.arguments import DryRun, Reason, Timeout, Yes
+from holdfast.client.recording import login
+from holdfast.client.terminal import report
 from holdfast.config.examination import RESCUE_PORT
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.console.deploy import disaster_steps, machine
-from holdfast.console.deploy.running import report
 from holdfast.console.disaster import local, sighting
-from holdfast.console.disaster.asking import ASK, Consent, login
 from holdfast.console.disaster.local import Here
+from holdfast.console.frame.endings import Unchanged, confirm, exit_code
+from holdfast.console.frame.results import framed
 from holdfast.errors import HoldfastError
 from holdfast.ids import uuid7
 from holdfast.kinds.address import network
@@ -28,7 +30,16 @@ POLL = 0.25
 _SWITCH_OFF = "switch that machine off, or rescue the group there"
 
 
-async def rescue(group: str, /, *, consent: Consent = ASK, timeout: Timeout = 180.0) -> int:
+@framed
+async def rescue(
+    group: str,
+    /,
+    *,
+    reason: Reason = "",
+    dry_run: DryRun = False,
+    yes: Yes = False,
+    timeout: Timeout = 180.0,
+) -> int:
     """Run a group on this host, from its own copy, when the majority is lost or Holdfast is broken.
 
     Run it as root. It needs neither the bus nor keys, and refuses while it sees a leader or the
@@ -40,25 +51,26 @@ async def rescue(group: str, /, *, consent: Consent = ASK, timeout: Timeout = 18
     ----------
     group
         The group.
+    reason
+        Why you do this. `holdfast rebuild` writes it to the event log.
     timeout
         How long to wait for its start: seconds, or a duration such as 5m.
     """
     here = _host_of(group)
-    if group not in _mark(here).running():
+    if new := group not in _mark(here).running():
         _require_copies(here, group)
         await _require_alone(here, group)
-        if consent.declines(_plan(here, group), "Are the other hosts off, and will they stay off?"):
-            return consent.declined
-        if not consent.yes:
+        report("\n".join(_plan(here, group)))
+        await confirm("Are the other hosts off, and will they stay off?", yes=yes, dry_run=dry_run)
+        if not yes:
             await _require_alone(here, group)  # the question may have been open for long
-    elif consent.dry_run:
-        report(f"{group} is rescued here already")
-        return 0
+    elif dry_run:
+        raise Unchanged(f"{group} is rescued here already")
     try:
-        mark = _begin(here, group, consent.reason)
+        mark = _begin(here, group, reason)
     except machine.Failed as error:
         raise HoldfastError(error.args[0], place=here.place, cure=error.args[1]) from error
-    return await _follow(here, mark, group, timeout)
+    return exit_code(await _follow(here, mark, group, timeout), changed=new)
 
 
 def _host_of(group: str) -> Here:

@@ -14,12 +14,19 @@ from holdfast.bus.certificates import CURE, ending
 from holdfast.bus.credentials import CredentialsMissing
 from holdfast.client import arguments, rehearsals, volume_view
 from holdfast.client.configurations import newest
-from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Target, Unreachable, Which
+from holdfast.client.connection import (
+    DEFAULT_CLUSTER,
+    NoCluster,
+    Target,
+    Unreachable,
+    Which,
+    connected,
+)
 from holdfast.client.findings import Finding, findings, life
 from holdfast.client.leader import ELECTED_WITHIN, read_status
 from holdfast.client.starting import STARTING, is_starting
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.console.disaster import local
@@ -49,9 +56,9 @@ async def status(
     json
         Print the reply as JSON.
     watch
-        Refresh every second until Ctrl-C.
+        Refresh every second until Ctrl-C. With --json, print a line each time.
     """
-    console = Console(highlight=False)
+    console = Console()
     here = local.find() if which.config is None else None
     try:
         where = which.to_read()
@@ -69,20 +76,27 @@ async def status(
 
 
 async def _of_leader(where: Target, console: Console, *, json: bool, watch: bool) -> int:
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
+        while watch and json:
+            try:
+                await _once(bus, where, console, json=True)
+            except Unreachable as error:
+                print_json(done=False, reason=error.problem)
+            await asyncio.sleep(WATCH_EVERY)
         if watch:
             await _watch(bus, where.cluster, console)
-        reply = await _read(bus, where.cluster)
-        reports, notices = await _channels(bus, where.cluster, reply.configuration)
-        found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
-        lost = any(node.state == "dead" for node in reply.nodes)
-        lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
-        passing = any(one.wrong for one in found) and not lost and not lasting
-        if passing and await is_starting(bus, where.cluster):
-            found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))
-    finally:
-        await bus.close()
+        return await _once(bus, where, console, json=json)
+
+
+async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int:
+    reply = await _read(bus, where.cluster)
+    reports, notices = await _channels(bus, where.cluster, reply.configuration)
+    found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
+    lost = any(node.state == "dead" for node in reply.nodes)
+    lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
+    passing = any(one.wrong for one in found) and not lost and not lasting
+    if passing and await is_starting(bus, where.cluster):
+        found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))
     if json:
         console.out(_json(reply, found, reports))
     else:

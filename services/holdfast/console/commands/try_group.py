@@ -1,21 +1,23 @@
 """`holdfast try`: could each node run a group? Nothing is started or stopped."""
 
-import msgspec
 from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which, connected
 from holdfast.client.leader import await_leader
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.client.trials import differing, migrations
+from holdfast.console.frame.endings import Refusal
+from holdfast.console.frame.results import framed
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 from holdfast.wire.comparisons import with_cure
 
 TIMEOUT = 20.0
 
 
+@framed
 async def try_(
     group: str,
     /,
@@ -38,21 +40,16 @@ async def try_(
     json
         Print the findings as JSON.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         reply = await _ask(bus, group)
-    finally:
-        await bus.close()
-    console = Console(highlight=False)
+    console = Console()
     if isinstance(reply, Refused):
-        console.print(f"refused: {reply.reason}", markup=False)
-        return 1
+        raise Refusal(reply.reason)
     tried = [one for one in reply.nodes if on in (None, one.node)]
     if not tried:
-        console.print(f"refused: {on} is not among the nodes of {group}", markup=False)
-        return 1
+        raise Refusal(f"{on} is not among the nodes of {group}")
     if json:
-        console.out(msgspec.json.encode(tried).decode())
+        print_json(tried)
     else:
         _show(console, group, tried)
         for live, text in migrations(group, reply.nodes, on):

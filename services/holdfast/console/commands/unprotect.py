@@ -1,27 +1,24 @@
 """`holdfast unprotect`: shows how a group's service is returned to this host, and returns it."""
 
-import asyncio
 import glob
 import os
-import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated
-
-from cyclopts import Parameter
 
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
-from holdfast.client.arguments import Reason, Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.leader import status_where
-from holdfast.client.terminal import Console, confirmed
+from holdfast.client.arguments import Reason, Timeout, Yes
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.leader import read_status
+from holdfast.client.terminal import Console, plain
 from holdfast.console.config import verified
+from holdfast.console.frame.endings import Unchanged, confirm, require_terminal
+from holdfast.console.frame.results import framed
 from holdfast.console.protect import preflight
 from holdfast.console.protect.changing import AGAIN, GroupChange
-from holdfast.console.protect.data_move import LONGEST_MOVE
 from holdfast.console.protect.guest.disks import Side
 from holdfast.console.protect.guest.switching import Switch
+from holdfast.console.protect.mover import LONGEST_MOVE
 from holdfast.console.unprotect import guest
 from holdfast.console.unprotect import plan as plans
 from holdfast.console.unprotect.plan import Local, Plan
@@ -30,6 +27,7 @@ from holdfast.kinds.folders.task import KEPT, printable
 from holdfast.local.boot import boot_id
 
 
+@framed
 async def unprotect(
     group: str,
     /,
@@ -38,7 +36,7 @@ async def unprotect(
     image_folder: Path = guest.IMAGES,
     newer: Side | None = None,
     dry_run: bool = False,
-    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    yes: Yes = False,
     reason: Reason = "",
     timeout: Timeout = 60.0,
     which: Which = DEFAULT_CLUSTER,
@@ -62,23 +60,20 @@ async def unprotect(
         Only if the command asks, after a loss of power: the side that has a guest's last writes.
     dry_run
         Show the plan, and change nothing.
-    yes
-        Do not ask.
     reason
         Why, for the record and for `config history`.
     timeout
         How long to wait for each step: seconds, or a duration such as 2m.
     """
     _check(max_downtime, asks=not (yes or dry_run))
-    console = Console(highlight=False, markup=False, soft_wrap=True)
+    console = plain()
     try:
         from holdfast.console.unprotect.steps import Steps
     except ImportError as error:
         cure = "pip install 'holdfast[host]'"
         raise HoldfastError("it is not installed", place=str(error.name), cure=cure) from error
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         now = await verified.fetch(bus, where)
         plan, switch = await _plan(bus, now, group, timeout), None
         if plan.parts.guest and not (plan.removed or list(plans.problems(plan))):
@@ -88,17 +83,11 @@ async def unprotect(
             plan = replace(plan, local=Local(images=images))
         problems = list(plans.problems(plan))
         _show(console, plan, problems)
-        if problems or dry_run:
-            console.print("nothing is changed")
-            return 1 if problems else 0
-        if not yes and not await asyncio.to_thread(confirmed, console, "Stop protecting it?"):
-            return 1
+        await confirm("Stop protecting it?", yes=yes, dry_run=dry_run, refused=bool(problems))
         change = GroupChange(
             bus, where, console, group=group, now=now, command="unprotect", reason=reason
         )
         left = await Steps(change, plan, timeout=timeout, limit=max_downtime, switch=switch).run()
-    finally:
-        await bus.close()
     _conclude(console, plan, left)
     return 1 if any(left.values()) else 0
 
@@ -107,20 +96,18 @@ def _check(max_downtime: float, *, asks: bool) -> None:
     if not 0 < max_downtime <= LONGEST_MOVE:
         cure = f"give at most {LONGEST_MOVE / 60:.0f}m"
         raise HoldfastError("nothing, or too long", place="--max-downtime", cure=cure)
-    if asks and not sys.stdin.isatty():
-        cure = "look at --dry-run, then give --yes"
-        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
+    require_terminal(unless=not asks)
 
 
 async def _plan(bus: Bus, now: configurations.Revision, group: str, timeout: float) -> Plan:
     from holdfast.console.unprotect import host, steps
 
     cluster = now.cluster()
+    returned = any(one.reason.startswith(f"unprotect {group},") for one in now.history)
+    if returned and group not in (*cluster.groups, *(cluster.unprotected or ())):
+        raise Unchanged(f"{group} is no longer protected")
     parts = plans.parts_of(cluster, group)
-    status = await status_where(bus, lambda _: True, timeout)
-    if status is None:
-        cure = f"see `holdfast status`, then {AGAIN}"
-        raise HoldfastError("no decider answers", place=cluster.cluster.name, cure=cure)
+    status = await read_status(bus, timeout)
     node = next((one.node for one in status.nodes if one.boot == boot_id()), "")
     local, outdated = Local(), []
     if group in cluster.groups and not parts.foreign:

@@ -11,7 +11,9 @@ from cyclopts import Parameter
 from rich.markup import escape
 
 from holdfast.client.connection import CLUSTER_FILE, read_local_state, state_folder
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, report
+from holdfast.console.frame.endings import Unchanged, exit_code
+from holdfast.console.frame.results import framed
 from holdfast.console.sandbox import web_pages
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.local.stopping import unless_stopping
@@ -22,6 +24,7 @@ NICE = -10
 State = Annotated[Path | None, Parameter(name=["--state", "-s"])]
 
 
+@framed
 async def up(
     *, config: Annotated[Path, Parameter(name=["--config", "-c"])], state: State = None
 ) -> int:
@@ -34,7 +37,7 @@ async def up(
     state
         Folder for state, secrets and logs: default $HOLDFAST_HOME, else .holdfast.
     """
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
     cluster = LocalCluster(
         config,
         state_folder(state),
@@ -58,6 +61,7 @@ async def up(
     return 0
 
 
+@framed
 async def down(*, state: State = None) -> int:
     """Stop the cluster that was started from a state folder, workloads included.
 
@@ -67,15 +71,18 @@ async def down(*, state: State = None) -> int:
         The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
     """
     folder = state_folder(state)
+    if (folder / "places").is_dir() and not (folder / CLUSTER_FILE).exists():
+        raise Unchanged("stopped already")
     local = read_local_state(folder)
     cluster = LocalCluster.of(folder)
     await cluster.started()
     await cluster.stop()
     await cluster.dismiss_launcher(local)
-    Console(highlight=False).print("stopped")
+    report("stopped")
     return 0
 
 
+@framed
 async def kill_host(name: str, /, *, state: State = None) -> int:
     """Kill a host as a loss of power would: all of its processes at once.
 
@@ -86,11 +93,14 @@ async def kill_host(name: str, /, *, state: State = None) -> int:
     state
         The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
     """
-    await LocalCluster.of(state_folder(state)).place(name).kill()
-    Console(highlight=False).print(f"{name} is off")
-    return 0
+    place = LocalCluster.of(state_folder(state)).place(name)
+    was_on = await place.is_on()
+    await place.kill()
+    report(f"{name} is off")
+    return exit_code(0, changed=was_on)
 
 
+@framed
 async def start_host(name: str, /, *, state: State = None) -> int:
     """Start a host that is off, as a new boot.
 
@@ -102,9 +112,11 @@ async def start_host(name: str, /, *, state: State = None) -> int:
         The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
     """
     place = LocalCluster.of(state_folder(state)).place(name)
+    if await place.is_on():
+        raise Unchanged(f"{name} is running already")
     await place.start()
     place.close()
-    Console(highlight=False).print(f"{name} is on, boot {place.last_boot()['boot_id']}")
+    report(f"{name} is on, boot {place.last_boot()['boot_id']}")
     return 0
 
 

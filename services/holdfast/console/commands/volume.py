@@ -4,18 +4,14 @@ import getpass
 import sys
 from typing import Literal
 
-import msgspec
-from rich.markup import escape
-
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations, volume_view
 from holdfast.client.arguments import Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which, connected
 from holdfast.client.leader import status_where
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json, report
 from holdfast.client.volumes import (
     NotThere,
-    ask_storage,
     served,
     serving,
     statuses,
@@ -25,6 +21,9 @@ from holdfast.config.volume_check import copied, replicated
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console import volume_progress
 from holdfast.console.config import volumes
+from holdfast.console.frame.endings import Refusal, Unchanged, exit_code
+from holdfast.console.frame.results import framed, with_reason
+from holdfast.console.volume_progress import STALLED_AFTER, carry_out
 from holdfast.structs import replace
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import (
@@ -33,8 +32,10 @@ from holdfast.wire.volumes import (
     FallBackVolume,
     ResizeVolume,
     ResolveSplit,
-    VolumeRequest,
 )
+
+NOTHING_TO_GROW = "there is nothing to grow"
+"""How the storage service of every version answers for a volume that has its size."""
 
 
 async def show(
@@ -43,6 +44,7 @@ async def show(
     *,
     wait: bool = False,
     json: bool = False,
+    timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Show every copy of every volume, or of one. Exit code 0: all in sync; 1: not all.
@@ -55,24 +57,25 @@ async def show(
         First wait until they are in sync, for as long as a resync makes progress, and show it.
     json
         Print it as JSON.
+    timeout
+        How long to wait for further progress: seconds, or a duration such as 2m.
     """
-    console = Console(highlight=False)
-    bus = await which.connect()
-    try:
+    console = Console()
+    async with connected(which) as bus:
         if wait:
-            await volume_progress.until_in_sync(bus, volume)
+            await volume_progress.until_in_sync(bus, volume, timeout=timeout)
         found = await statuses(bus, volume)
-    finally:
-        await bus.close()
     if volume is not None and not found:
         raise unknown(volume)
     if json:
-        console.out(msgspec.json.encode(found).decode())
+        print_json(found)
     else:
         console.print(volume_view.volumes(found))
     return 1 if any(volume_view.degraded(found)) else 0
 
 
+@framed
+@with_reason("volume create")
 async def create(
     volume: str,
     /,
@@ -105,20 +108,19 @@ async def create(
     config = await _configured(which, volume)
     if content_of is not None:
         _require_member(config, volume, content_of, "--content-of")
-    bus = await which.connect()
-    try:
-        node = content_of or await _whole(bus, volume) or next(iter(config.members))
+    async with connected(which) as bus:
+        whole = await _whole(bus, volume)
+        node = content_of or whole or next(iter(config.members))
         if isinstance(config, DrbdVolume):
             (peer,) = config.members.keys() - {node}
-            if code := await carry_out(bus, peer, _change("add", volume, peer, overwrite)):
-                return code
+            await carry_out(bus, peer, _change("add", volume, peer, overwrite))
         request = CreateVolume(volume=volume, operator=getpass.getuser(), overwrite=overwrite)
-        code = await carry_out(bus, node, request)
-        return code or await _ready(bus, volume, node, timeout)
-    finally:
-        await bus.close()
+        await carry_out(bus, node, request)
+        return exit_code(await _ready(bus, volume, node, timeout), changed=overwrite or not whole)
 
 
+@framed
+@with_reason("volume members")
 async def members(
     action: Literal["add", "remove"],
     volume: str,
@@ -127,6 +129,7 @@ async def members(
     *,
     overwrite: bool = False,
     wait: bool = False,
+    timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Add a copy on a node that the cluster file names, or remove one. Exit code 1: refused.
@@ -147,21 +150,26 @@ async def members(
     wait
         Show the progress until an added copy is in sync, as on a terminal. Exit code 1: it is not.
         Ctrl-C ends only the waiting.
+    timeout
+        How long to wait for further progress: seconds, or a duration such as 2m.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         drbd = any(one.pulse.driver == "drbd" for one in await statuses(bus, volume))
-        asked = node if drbd else await _primary(bus, volume)
-        code = await carry_out(bus, asked, _change(action, volume, node, overwrite))
-        if code or action == "remove" or not (wait or sys.stdout.isatty()):
-            return code
-        in_sync = await volume_progress.until_in_sync(bus, volume, node)
-        Console(highlight=False).print(volume_view.volumes(await statuses(bus, volume)))
-        return 0 if in_sync else 1
-    finally:
-        await bus.close()
+        asked, changed = node, True
+        if not drbd:
+            primary = await serving(bus, volume)
+            member = node in (primary.node, *(one.node for one in primary.pulse.members))
+            asked, changed = primary.node, member != (action == "add")
+        await carry_out(bus, asked, _change(action, volume, node, overwrite))
+        if action == "remove" or not (wait or sys.stdout.isatty()):
+            return exit_code(0, changed=changed)
+        in_sync = await volume_progress.until_in_sync(bus, volume, node, timeout)
+        Console().print(volume_view.volumes(await statuses(bus, volume)))
+        return exit_code(0 if in_sync else 1, changed=changed)
 
 
+@framed
+@with_reason("volume resolve")
 async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTER) -> int:
     """End a split brain of DRBD: one copy loses its writes since the split. Exit code 1: refused.
 
@@ -174,18 +182,21 @@ async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTE
     """
     config = await _configured(which, volume)
     _require_member(config, volume, discard, "--discard")
-    bus = await which.connect()
-    try:
-        if not any(one.pulse.split for one in await statuses(bus, volume)):
-            Console(highlight=False).print(f"[bold red]refused:[/] {volume} has no split brain")
-            return 1
+    async with connected(which) as bus:
+        copies = await statuses(bus, volume)
+        if not any(one.pulse.split for one in copies):
+            if silent := config.members.keys() - {one.node for one in copies if one.heard}:
+                raise Refusal(f"{', '.join(silent)} is not heard, and no split brain is known")
+            raise Unchanged(f"{volume} has no split brain")
         request = ResolveSplit(volume=volume, discard=discard, operator=getpass.getuser())
         (survivor,) = config.members.keys() - {discard}
-        return await carry_out(bus, discard, request) or await carry_out(bus, survivor, request)
-    finally:
-        await bus.close()
+        await carry_out(bus, discard, request)
+        await carry_out(bus, survivor, request)
+    return 0
 
 
+@framed
+@with_reason("volume resize")
 async def resize(
     volume: str, /, *, timeout: Timeout = 120.0, which: Which = DEFAULT_CLUSTER
 ) -> int:
@@ -193,7 +204,7 @@ async def resize(
 
     A replicated volume grows by itself to the `size` that was applied; this command waits for that.
     A DRBD volume grows to the size of its disks.
-    Exit code 0: it has grown; 1: refused, not grown in time, or there is nothing to grow.
+    Exit code 0: it has that size; 1: refused, or not grown in time.
 
     Parameters
     ----------
@@ -202,21 +213,26 @@ async def resize(
     timeout
         How long to wait for the file system: seconds, or a duration such as 2m.
     """
-    console = Console(highlight=False, soft_wrap=True)
-    bus = await which.connect()
-    try:
+    console, changed = Console(soft_wrap=True), True
+    async with connected(which) as bus:
         request = ResizeVolume(volume=volume, operator=getpass.getuser())
-        if code := await carry_out(bus, await _primary(bus, volume), request):
-            return code
+        try:
+            await carry_out(bus, (await serving(bus, volume)).node, request)
+        except Refusal as refusal:
+            if NOTHING_TO_GROW not in str(refusal):
+                raise
+            report(str(refusal))
+            changed = False
         cluster = (await configurations.fetch(bus)).cluster()
         if volume not in replicated(cluster):
-            return 0
+            return exit_code(0, changed=changed)
         only = replace(cluster, volumes={volume: cluster.volumes[volume]})
-        return 0 if await volumes.finish(bus, only, timeout, console) else 1
-    finally:
-        await bus.close()
+        grown = await volumes.finish(bus, only, timeout, console)
+        return exit_code(0 if grown else 1, changed=changed)
 
 
+@framed
+@with_reason("volume fallback")
 async def fallback(volume: str, node: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
     """Roll a copy back to its state before an unfinished resync. Exit code 1: refused.
 
@@ -229,15 +245,12 @@ async def fallback(volume: str, node: str, /, *, which: Which = DEFAULT_CLUSTER)
     node
         The node of the copy.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         if reason := served(await statuses(bus, volume)):
-            Console(highlight=False).print(f"[bold red]refused:[/] {escape(reason)}")
-            return 1
+            raise Refusal(reason)
         request = FallBackVolume(volume=volume, operator=getpass.getuser())
-        return await carry_out(bus, node, request)
-    finally:
-        await bus.close()
+        await carry_out(bus, node, request)
+    return 0
 
 
 def _require_member(config: CopiedVolume, volume: str, node: str, flag: str) -> None:
@@ -252,18 +265,6 @@ def _change(
     return ChangeMember(
         action=action, volume=volume, member=node, operator=getpass.getuser(), overwrite=overwrite
     )
-
-
-async def carry_out(bus: Bus, node: str, request: VolumeRequest) -> int:
-    """Ask a node's storage service, and print its answer. Returns the exit code."""
-    console = Console(highlight=False, soft_wrap=True)
-    answer = await ask_storage(bus, node, request)
-    if not answer.ok:
-        console.print(f"[bold red]refused:[/] {escape(answer.text)}")
-        return 1
-    console.print(f"[green]{request.volume}:[/] {escape(answer.text)}")
-    console.print(f"[dim]incident {answer.incident}[/]")
-    return 0
 
 
 async def _whole(bus: Bus, volume: str) -> str:
@@ -290,19 +291,12 @@ async def _ready(bus: Bus, volume: str, node: str, timeout: float) -> int:
     return 1
 
 
-async def _primary(bus: Bus, volume: str) -> str:
-    return (await serving(bus, volume)).node
-
-
 async def _configured(which: Which, volume: str) -> CopiedVolume:
     """By the cluster file of this machine, or by a newer one that was applied."""
     known = copied(which.find().cluster)
     if volume not in known:
-        bus = await which.connect()
-        try:
+        async with connected(which) as bus:
             known = copied((await configurations.fetch(bus)).cluster())
-        finally:
-            await bus.close()
     if volume not in known:
         raise unknown(volume)
     return known[volume]

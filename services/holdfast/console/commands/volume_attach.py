@@ -3,10 +3,9 @@
 from pathlib import Path
 
 import msgspec
-from rich.markup import escape
 
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.terminal import Console, print_json, report
 from holdfast.client.volumes import serving
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore
@@ -40,23 +39,21 @@ async def attach(
     json
         Print the outcome as JSON: volume, how (device, file, uri), path and uri.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         found = await serving(bus, volume)
-    finally:
-        await bus.close()
     identity = socket_of(found)
     address = uri_of(found)
     if uri:
         return _print(Outcome(volume=volume, how="uri", uri=address), json=json)
     store = AttachmentStore(at)
     with store.locked(volume):
-        pulse = found.pulse
+        pulse, before = found.pulse, store.read(volume)
         done = attaching.attach(store, volume, pulse.export, pulse.socket, identity)
     if done is not None:
-        return _print(Outcome(volume=volume, how=done.how, path=done.path, uri=address), json=json)
+        outcome = Outcome(volume=volume, how=done.how, path=done.path, uri=address)
+        return _print(outcome, json=json, changed=done != before)
     _print(Outcome(volume=volume, how="uri", uri=address), json=json)
-    Console(stderr=True, highlight=False, soft_wrap=True).print(
+    Console(stderr=True, soft_wrap=True).print(
         "[yellow]not attached:[/] this host has neither the nbd driver and nbd-client (root), nor "
         "nbdfuse and /dev/fuse; NBD clients find the volume at the URI"
     )
@@ -64,7 +61,7 @@ async def attach(
 
 
 async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) -> int:
-    """Undo `attach`. Needs no cluster. Exit code 0: done; 1: it was not attached; 2: it is in use.
+    """Undo `attach`. Needs no cluster. Exit code 0: it is not attached any more; 2: it is in use.
 
     Parameters
     ----------
@@ -82,12 +79,12 @@ async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) 
             attaching.detach(store, known)
     if json:
         outcome = Outcome(volume=volume, how=known.how, path=known.path) if known else None
-        Console().out(msgspec.json.encode(outcome or Outcome(volume=volume)).decode())
+        print_json(outcome or Outcome(volume=volume), changed=known is not None)
     elif known is None:
-        Console(highlight=False).print(f"{escape(volume)} is not attached here")
+        report(f"{volume} is not attached here")
     else:
-        Console(highlight=False).print(f"detached: {escape(known.path)}")
-    return 0 if known else 1
+        report(f"detached: {known.path}")
+    return 0
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -99,9 +96,11 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     uri: str = ""
 
 
-def _print(outcome: Outcome, *, json: bool) -> int:
-    text = msgspec.json.encode(outcome).decode() if json else outcome.path or outcome.uri
-    Console().out(text)
+def _print(outcome: Outcome, *, json: bool, changed: bool = False) -> int:
+    if json:
+        print_json(outcome, changed=changed)
+    else:
+        report(outcome.path or outcome.uri)
     return 0
 
 

@@ -1,12 +1,15 @@
 """`holdfast volume clients`: certificates for programs that open a volume over TCP."""
 
+from collections.abc import Awaitable, Callable
 from typing import Literal
 
 import msgspec
 
+from holdfast.client.arguments import Reason
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
-from holdfast.console.deploy.running import report
+from holdfast.client.terminal import Console, report
+from holdfast.console.frame.endings import exit_code
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.keys import distribution
 from holdfast.console.provision import nbd_clients
 from holdfast.errors import HoldfastError
@@ -18,6 +21,7 @@ async def clients(
     /,
     *,
     json: bool = False,
+    reason: Reason = "",
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Make, revoke or list the certificates of NBD clients on other machines.
@@ -33,18 +37,23 @@ async def clients(
     name
         For `add` and `remove`: up to 32 letters, digits, `_` and `-`.
     json
-        For `list`: print a JSON object with the key clients.
+        Print the result as JSON. For `list` it has the key clients.
+    reason
+        For `add` and `remove`: why you do this. It is kept in the event log.
     """
     if action == "list":
         found = nbd_clients.listed(distribution.find(which).path)
         text = "\n".join(found) or "there are none: `holdfast volume clients add NAME` makes one"
-        Console(highlight=False).out(
-            msgspec.json.encode({"clients": found}).decode() if json else text
-        )
+        Console().out(msgspec.json.encode({"clients": found}).decode() if json else text)
         return 0
     if not name:
         cure = f"`holdfast volume clients {action} NAME`"
         raise HoldfastError("needs the client's name", place=action, cure=cure)
+    change: Callable[..., Awaitable[int]] = framed(with_reason("volume clients")(_change))
+    return await change(action, name, which=which, json=json, reason=reason)
+
+
+async def _change(action: str, name: str, /, *, which: Which) -> int:
     client = nbd_clients.holder(name)
     with distribution.opened(which) as folder:
         if action == "add" and client not in nbd_clients.listed(folder.path):
@@ -59,4 +68,4 @@ async def clients(
         report(f'then add "{client}" to `nbd_clients` of its volumes, with `holdfast config edit`')
     else:
         report(f"{client} has a certificate already; to replace it, remove it first")
-    return code
+    return exit_code(code, changed=changed)

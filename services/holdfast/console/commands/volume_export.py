@@ -11,9 +11,9 @@ import msgspec
 from cyclopts import Parameter
 
 from holdfast.client import snapshots
-from holdfast.client.connection import DEFAULT_CLUSTER, Which, state_folder
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected, state_folder
 from holdfast.client.snapshots import NoImage
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import print_json, report, warn
 from holdfast.client.volume_view import size
 from holdfast.console import progress
 from holdfast.console.image_output import NewFile, StandardOutput
@@ -34,6 +34,7 @@ async def export(
     /,
     *,
     where: bool = False,
+    json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Write all volumes of a group as they are now into a tar archive, while it runs.
@@ -50,14 +51,21 @@ async def export(
     where
         Export nothing; print the node that suits best, which is a standby if one is in sync.
         Exit code 0: it is this host; 1: it is another.
+    json
+        Print the result as JSON: node, and for an export also group, cut_at, file and size.
     """
     if where == bool(file) or (file and file != "-" and file.startswith("-")):
         cure = "name a new file, or `-` for standard output, or give `--where` alone"
         raise HoldfastError("this is no destination", place=file or "FILE", cure=cure)
+    if json and file == "-":
+        raise HoldfastError("the image needs standard output", place="--json", cure="name a file")
     if file is None:
         asked = await _where(await _sockets(which, group), group)
         best = next(iter(asked.values())).suitable[0]
-        Console(highlight=False).out(best)
+        if json:
+            print_json(node=best)
+        else:
+            report(best)
         return 0 if best in (one.node for one in asked.values()) else 1
     output = StandardOutput() if file == "-" else NewFile(Path(file))
     try:
@@ -68,7 +76,7 @@ async def export(
                 path for path, one in asked.items() if one.node == one.suitable[0]
             ] or sockets
         async with _connected(sockets[0]) as service:
-            await _export(service, group, output)
+            await _export(service, group, output, json=json)
     finally:
         output.discard()
     return 0
@@ -84,11 +92,8 @@ async def _sockets(which: Which, group: str) -> list[Path]:
     nodes = "a node of the group"
     with contextlib.suppress(HoldfastError):
         target = which.find()
-        bus = await target.connect()
-        try:
+        async with connected(target) as bus:
             nodes = " or ".join((await snapshots.survey(bus, target.cluster, group)).sources(group))
-        finally:
-            await bus.close()
     raise NoImage(
         "this host has no copy of a replicated volume that this user may read",
         place=f"group {group}",
@@ -154,7 +159,7 @@ def _refusal(answer: ExportBegun) -> NoImage:
     return NoImage(answer.problem, place=answer.node, cure=answer.cure)
 
 
-async def _export(service: _Service, group: str, output: Output) -> None:
+async def _export(service: _Service, group: str, output: Output, *, json: bool) -> None:
     begun = await service.ask(BeginExport(name=group[:200]), ExportBegun)
     if (manifest := begun.manifest) is None:
         raise _refusal(begun)
@@ -173,8 +178,16 @@ async def _export(service: _Service, group: str, output: Output) -> None:
     finally:
         source.close()
     await service.report(ExportEnded(written=written))
+    if json:
+        print_json(
+            node=begun.node,
+            group=manifest.group,
+            cut_at=manifest.cut_at,
+            file=output.name,
+            size=written,
+        )
     cut = manifest.cut_at.astimezone().isoformat(" ", "seconds")
-    Console(stderr=True, highlight=False).out(
+    warn(
         f"exported {manifest.group} as of {cut} from {begun.node} to {output.name}: {size(written)}"
     )
 

@@ -1,7 +1,5 @@
 """`holdfast volume restore`: give a group's volumes the content of a snapshot or an export."""
 
-import asyncio
-import sys
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -9,14 +7,18 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from holdfast.client import snapshots
-from holdfast.client.arguments import Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console, confirmed
+from holdfast.client.arguments import Timeout, Yes
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.terminal import plain
+from holdfast.console.frame.endings import agrees, confirm, require_terminal
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.restore import plan as plans
 from holdfast.console.restore.steps import Steps
 from holdfast.errors import HoldfastError
 
 
+@framed
+@with_reason("volume restore")
 async def restore(
     group: str,
     /,
@@ -26,7 +28,7 @@ async def restore(
     on: str | None = None,
     keep: str | None = None,
     dry_run: bool = False,
-    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    yes: Yes = False,
     timeout: Timeout = 120.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
@@ -52,30 +54,23 @@ async def restore(
         First keep the present state as a snapshot of this name: default ask, or with --yes none.
     dry_run
         Verify the image and show the plan, and change nothing.
-    yes
-        Do not ask.
     timeout
         How long to wait for the group's stop and start: seconds, or a duration such as 2m.
     """
     _check(snapshot, file, keep, asks=not (yes or dry_run))
-    console = Console(highlight=False, markup=False, soft_wrap=True)
+    console = plain()
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         steps = Steps(bus, console, snapshot=snapshot, file=file, timeout=timeout)
         plan = await steps.prepare(where.cluster, group, on)
         keep = steps.to_keep(plan, keep)
         console.print("\n".join(plans.lines(plan, where.cluster.cluster.name, keep)))
-        if dry_run or not (yes or await asyncio.to_thread(confirmed, console, "Restore it?")):
-            console.print("nothing is changed")
-            return 0 if dry_run else 1
+        await confirm("Restore it?", yes=yes, dry_run=dry_run)
         offer = "Keep the present state as a snapshot first?"
         offers = not (yes or keep or plan.unfinished)
-        if offers and await asyncio.to_thread(confirmed, console, offer):
+        if offers and await agrees(offer):
             keep = f"before-restore-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
         return 0 if await steps.carry_out(plan, keep) else 1
-    finally:
-        await bus.close()
 
 
 def _check(snapshot: str | None, file: Path | None, keep: str | None, *, asks: bool) -> None:
@@ -87,6 +82,4 @@ def _check(snapshot: str | None, file: Path | None, keep: str | None, *, asks: b
         raise HoldfastError(problem, place=f"--from {file}", cure="save it in a file first")
     if keep is not None:
         snapshots.check_name(keep, place=f"--keep {keep!r}")
-    if asks and not sys.stdin.isatty():
-        cure = "look at --dry-run, then give --yes"
-        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
+    require_terminal(unless=not asks)

@@ -3,16 +3,17 @@
 import getpass
 from datetime import UTC, datetime
 
-import msgspec
 from cyclopts import App
 from rich.text import Text
 
 from holdfast.client import snapshots
-from holdfast.client.arguments import local_time
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.arguments import Timeout, local_time
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json, report, warn
 from holdfast.client.volume_view import size
+from holdfast.console.frame.endings import Refusal, Unchanged
+from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.wire.images import DeleteSnapshot, Snapshot
@@ -21,6 +22,8 @@ app = App(name="snapshot", help="Keep the present state of a group's volumes on 
 
 
 @app.command
+@framed
+@with_reason("volume snapshot create")
 async def create(
     group: str,
     name: str | None = None,
@@ -28,6 +31,7 @@ async def create(
     *,
     on: str | None = None,
     json: bool = False,
+    timeout: Timeout = snapshots.STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Copy all volumes of a group as they are now, while it runs.
@@ -45,23 +49,25 @@ async def create(
         The node that keeps it: default a standby whose copies are in sync, else the owner.
     json
         Print the snapshot as JSON.
+    timeout
+        How long to wait for further progress: seconds, or a duration such as 2m.
     """
     if name is None:
         name = f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
     snapshots.check_name(name, place=repr(name))
     target = which.find()
-    bus = await target.connect()
-    try:
+    async with connected(target) as bus:
         with Progress(f"snapshot {name}") as progress:
             made = await snapshots.create_snapshot(
-                bus, target.cluster, group, name, on, progress.update
+                bus, target.cluster, group, name, on, progress.update, timeout
             )
-    finally:
-        await bus.close()
     kept = (
         f"{made.node} keeps snapshot {name} of {made.group}: {size(made.stored)} in {made.folder}"
     )
-    Console(highlight=False).out(msgspec.json.encode(made).decode() if json else kept)
+    if json:
+        print_json(made, done=True, changed=True)
+    else:
+        report(kept)
     return 0
 
 
@@ -77,18 +83,13 @@ async def list_(group: str = "", /, *, json: bool = False, which: Which = DEFAUL
         Print JSON: `snapshots`, and in `silent` the nodes that did not answer.
     """
     target = which.find()
-    bus = await target.connect()
-    try:
+    async with connected(target) as bus:
         found = await snapshots.survey(bus, target.cluster, group)
-    finally:
-        await bus.close()
     if group and found.replies:
         found.group(group)
-    console = Console(highlight=False)
+    console = Console()
     if json:
-        console.out(
-            msgspec.json.encode({"snapshots": found.snapshots, "silent": found.silent}).decode()
-        )
+        print_json({"snapshots": found.snapshots, "silent": found.silent})
     elif found.snapshots:
         console.print(_table(found.snapshots))
     elif found.replies:
@@ -98,10 +99,12 @@ async def list_(group: str = "", /, *, json: bool = False, which: Which = DEFAUL
 
 
 @app.command
+@framed
+@with_reason("volume snapshot delete")
 async def delete(
     group: str, name: str, /, *, on: str | None = None, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Delete a snapshot, or cancel one that is being made. Exit code 1: it is not deleted.
+    """Delete a snapshot, or cancel one that is being made. Exit code 1: it may still exist.
 
     Parameters
     ----------
@@ -112,9 +115,8 @@ async def delete(
     on
         Its node, if several have one of that name.
     """
-    console, target = Console(highlight=False), which.find()
-    bus = await target.connect()
-    try:
+    console, target = Console(), which.find()
+    async with connected(target) as bus:
         found = await snapshots.survey(bus, target.cluster, group)
         group = found.group(group)
         nodes = [one.node for one in found.snapshots if one.name == name and on in (None, one.node)]
@@ -124,21 +126,19 @@ async def delete(
         if not nodes:
             console.out(f"no snapshot {name} of {group} on {on or ', '.join(found.replies)}")
             _name_silent(found)
-            return 1
+            raise Unchanged if (on in found.replies if on else not found.silent) else Refusal
         request = DeleteSnapshot(group=group, name=name, operator=getpass.getuser())
         answer = await snapshots.change(bus, nodes[0], request)
-    finally:
-        await bus.close()
     if answer.problem:
         console.out(f"refused by {nodes[0]}: {answer.problem}; {answer.cure}")
-        return 1
+        raise Refusal
     console.out(f"snapshot {name} of {group} is deleted on {nodes[0]}")
     return 0
 
 
 def _name_silent(found: snapshots.Survey) -> None:
     for node in found.silent:
-        Console(stderr=True, highlight=False).out(f"{node} may have snapshots: {snapshots.SILENT}")
+        warn(f"{node} may have snapshots: {snapshots.SILENT}")
 
 
 def _table(found: list[Snapshot]) -> Table:

@@ -8,17 +8,22 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from holdfast.bus.bus import Bus
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.terminal import Console, report
 from holdfast.client.volumes import NotThere, serving
 from holdfast.console import volume_progress
-from holdfast.console.commands.volume import carry_out
+from holdfast.console.frame.endings import Refusal, exit_code
+from holdfast.console.frame.results import framed, with_reason
+from holdfast.console.volume_progress import STALLED_AFTER, carry_out
 from holdfast.events.audit import read
 from holdfast.events.sentences import describe
 from holdfast.events.storage import VolumeRepaired, VolumeVerified
 from holdfast.wire.volumes import RepairVolume, VerifyVolume, VolumeStatus
 
 
+@framed
+@with_reason("volume verify")
 async def verify(
     volume: str,
     node: str | None = None,
@@ -26,6 +31,7 @@ async def verify(
     *,
     repair: bool = False,
     wait: bool = False,
+    timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Compare the copies with the primary's in the background. Exit code 0: begun; 1: refused.
@@ -42,9 +48,10 @@ async def verify(
     wait
         Show the progress and the result, as on a terminal. Exit code 1: the copies still differ, or
         were not compared to the end. Ctrl-C ends only the waiting.
+    timeout
+        How long to wait for further progress: seconds, or a duration such as 2m.
     """
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         primary = await serving(bus, volume)
         others = _in_sync(primary)
         # Earlier versions only take the name of one member.
@@ -52,13 +59,12 @@ async def verify(
         request = VerifyVolume(
             volume=volume, member=member, repair=repair, operator=getpass.getuser()
         )
-        return await _run(
-            bus, primary, request, others if member == primary.node else [member], wait
-        )
-    finally:
-        await bus.close()
+        nodes = others if member == primary.node else [member]
+        return exit_code(await _run(bus, primary, request, nodes, wait, timeout), changed=repair)
 
 
+@framed
+@with_reason("volume repair")
 async def repair(
     volume: str,
     /,
@@ -66,6 +72,7 @@ async def repair(
     source: Annotated[str | None, Parameter(name="--from")] = None,
     undo: bool = False,
     wait: bool = False,
+    timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Make the copies equal where they differ. Exit code 0: begun; 1: refused.
@@ -84,11 +91,12 @@ async def repair(
     wait
         Show the progress and the result, as on a terminal. Exit code 1: it was refused, or not
         completed. Ctrl-C ends only the waiting.
+    timeout
+        How long to wait for further progress: seconds, or a duration such as 2m.
     """
     if undo and source is not None:
         raise NotThere("an undo has no source", place="--from", cure="give `--from` or `--undo`")
-    bus = await which.connect()
-    try:
+    async with connected(which) as bus:
         primary = await serving(bus, volume)
         nodes = sorted([primary.node, *(member.node for member in primary.pulse.members)])
         if source is not None and source not in nodes:
@@ -97,9 +105,7 @@ async def repair(
         request = RepairVolume(
             volume=volume, source=source or "", undo=undo, operator=getpass.getuser()
         )
-        return await _run(bus, primary, request, _in_sync(primary), wait)
-    finally:
-        await bus.close()
+        return await _run(bus, primary, request, _in_sync(primary), wait, timeout)
 
 
 def _in_sync(primary: VolumeStatus) -> list[str]:
@@ -112,19 +118,23 @@ async def _run(
     request: VerifyVolume | RepairVolume,
     nodes: list[str],
     wait: bool,
+    timeout: float,
 ) -> int:
-    console, volume = Console(highlight=False, soft_wrap=True), request.volume
+    console, volume = Console(soft_wrap=True), request.volume
     repairs = isinstance(request, RepairVolume) or request.repair
     if repairs and primary.pulse.driver == "replicated" and not primary.pulse.undoes_repairs:
-        console.print(
-            f"[bold red]refused:[/] {primary.node} serves it with an earlier version, whose repair "
+        raise Refusal(
+            f"{primary.node} serves it with an earlier version, whose repair "
             "cannot be undone; finish the upgrade, then move or restart its group"
         )
-        return 1
     begin = partial(carry_out, bus, primary.node, request)
     if not (wait or sys.stdout.isatty()):
-        return await begin()
-    events = await volume_progress.compare(bus, volume, nodes, begin, repair=repairs)
+        await begin()
+        report("This has only begun. With --wait, the exit code tells the result.")
+        return 0
+    events = await volume_progress.compare(
+        bus, volume, nodes, begin, repair=repairs, timeout=timeout
+    )
     for envelope in events:
         console.print(describe(envelope), markup=False)
     results = [read(envelope) for envelope in events]

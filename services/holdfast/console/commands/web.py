@@ -6,14 +6,13 @@ import re
 import sys
 import time
 
-import msgspec
 from cyclopts import App
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import sign_in as tokens
-from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.client.terminal import Console
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, connected
+from holdfast.client.terminal import Console, print_json
 from holdfast.config.web import USER_NAME
 from holdfast.console.provision.credentials import seed_file
 from holdfast.errors import HoldfastError
@@ -43,21 +42,18 @@ async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAU
         Print a list of {place, url, problem}.
     """
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         names = list(where.cluster.places())
         replies = await asyncio.gather(*(_ask(bus, name) for name in names))
-    finally:
-        await bus.close()
     suffix = f"/#sign-in={_link(where)}" if sign_in else ""
     pages = [
         {"place": name, "url": "" if one.problem else one.url + suffix, "problem": one.problem}
         for name, one in zip(names, replies, strict=True)
         if one.url or one.problem
     ]
-    console = Console(highlight=False, soft_wrap=True)
+    console = Console(soft_wrap=True)
     if json:
-        console.out(msgspec.json.encode(pages).decode())
+        print_json(pages)
     else:
         lines = [f"{one['place']}: {one['url'] or one['problem']}" for one in pages]
         console.out("\n".join(lines) or NOBODY)
@@ -65,7 +61,7 @@ async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAU
 
 
 @app.command
-def user(name: str, /, *, act: bool = False) -> int:
+def user(name: str, /, *, act: bool = False, json: bool = False) -> int:
     """Print the table of the cluster file that lets a person sign in to the web page.
 
     It asks for the password, or reads one line from standard input if that is no terminal. Add the
@@ -77,13 +73,18 @@ def user(name: str, /, *, act: bool = False) -> int:
         The name under which the person signs in, and appears in the record.
     act
         The person may also switch over, drain, begin or end maintenance, and acknowledge.
+    json
+        Print it as JSON: name, password (the hash) and may.
     """
     if not re.match(USER_NAME, name):
         cure = "use at most 64 letters, digits and `_.@-`"
         raise HoldfastError("not a user's name", place=repr(name), cure=cure)
     key = name if re.fullmatch(r"[\w-]+", name) else f'"{name}"'
     stored, may = tokens.hashed(_password()), "act" if act else "look"
-    sys.stdout.write(f'\n[web.users.{key}]\npassword = "{stored}"\nmay = "{may}"\n')
+    if json:
+        print_json(name=name, password=stored, may=may)
+    else:
+        sys.stdout.write(f'\n[web.users.{key}]\npassword = "{stored}"\nmay = "{may}"\n')
     return 0
 
 

@@ -7,10 +7,10 @@ from rich.text import Text
 
 from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.decider_programs import read_snapshots
 from holdfast.client.tables import Table
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 
 
 async def whatif(
@@ -35,19 +35,16 @@ async def whatif(
     timeout
         How long the prediction may take: seconds, or a duration such as 2m.
     """
-    console = Console(highlight=False)
+    console = Console()
     where = which.find()
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         await decider_programs.run_preflights(bus, " ".join(question).split())
-        snapshots = await read_snapshots(bus, where.cluster, console)
-    finally:
-        await bus.close()
+        snapshots = await read_snapshots(bus, where.cluster, Console(stderr=json))
     _, answer = await decider_programs.run(
         "whatif", *question, given=msgspec.json.encode(snapshots), timeout=timeout
     )
     if json:
-        console.out(msgspec.json.encode(answer).decode(), highlight=False)
+        print_json(answer)
     else:
         show(answer, console)
     return 1 if answer["unserved"] else 0

@@ -2,8 +2,8 @@
 
 from holdfast.bus.bus import Bus
 from holdfast.client.configurations import Revision
-from holdfast.client.connection import Target
-from holdfast.client.terminal import Console
+from holdfast.client.connection import Target, connected
+from holdfast.client.terminal import plain
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.console.config.verified import Verifier, trusted
@@ -24,8 +24,7 @@ async def settle(where: Target) -> bool:
     unsettled = {one.key for one in listed.operators if one.retired and one.configurations is None}
     if not unsettled:
         return False
-    bus = await where.connect()
-    try:
+    async with connected(where) as bus:
         verifier = Verifier(bus, where)
         in_use = await verifier.examine()
         remembered = await verifier.remembered(in_use)
@@ -33,8 +32,6 @@ async def settle(where: Target) -> bool:
             trusted(in_use)  # what a decider leaves out would no longer count
         if remembered and (newest := remembered[0].signed) and newest.key in unsettled:
             await _sign_anew(bus, where, trusted(in_use))
-    finally:
-        await bus.close()
     entries = [_settled(o, remembered) if o.key in unsettled else o for o in listed.operators]
     save(where.secrets, replace(listed, operators=entries))
     return True
@@ -51,7 +48,7 @@ def _settled(retired: Operator, remembered: list[Revision]) -> Operator:
 
 async def _sign_anew(bus: Bus, where: Target, in_use: Revision) -> None:
     """An earlier version knows no retired keys: it would take all that one signs, or nothing."""
-    console = Console(highlight=False, soft_wrap=True, markup=False)
+    console = plain()
     console.print(f"{in_use.name} was signed with a retired key: signing the same text anew")
     new = New(name=in_use.name, text=in_use.text, cluster=in_use.cluster())
     if not await send(bus, where, new, in_use, f"{in_use.name}, signed anew", console):

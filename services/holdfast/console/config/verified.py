@@ -15,7 +15,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.configurations import Revision
-from holdfast.client.connection import Target
+from holdfast.client.connection import Target, Which, connected
 from holdfast.console.config import copies
 from holdfast.console.provision.credentials import seed_file
 from holdfast.console.provision.files import write
@@ -214,3 +214,13 @@ class Verifier:
 def _live(found: Revision) -> object:
     cluster = found.cluster()
     return {name: one.resources for name, one in cluster.groups.items()}, cluster.notifications
+
+
+async def fetch_revision(
+    which: Which, number: int, *, unverified: bool = False
+) -> configurations.Revision:
+    """The verified configuration of that number; 0: the one in use. Raises HoldfastError."""
+    where = which.find()
+    async with connected(where) as bus:
+        found = await Verifier(bus, where).examine(number)
+    return found if unverified else trusted(found)

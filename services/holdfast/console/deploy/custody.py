@@ -4,9 +4,9 @@ import contextlib
 import shlex
 from pathlib import Path
 
+from holdfast.client.terminal import report
 from holdfast.console.deploy.home import OPERATOR_PLACES, SETTINGS, Home
 from holdfast.console.deploy.machine import read_file
-from holdfast.console.deploy.running import report
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins

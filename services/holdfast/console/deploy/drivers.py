@@ -8,13 +8,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
 from holdfast.console.deploy import containers, installer, prerequisites, wheels
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import PACKAGED_WHEELS, RELEASES
 from holdfast.console.deploy.remote import NoAnswer, Remote
-from holdfast.console.deploy.running import report
 from holdfast.console.deploy.steps import Files, Found
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError

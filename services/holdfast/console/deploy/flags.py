@@ -1,6 +1,7 @@
 """The flags that describe a cluster and its deployment."""
 
 from dataclasses import dataclass
+from typing import Annotated
 
 from cyclopts import Parameter
 
@@ -76,3 +77,8 @@ class Deployment:
 
 
 NO_LAYOUT, AS_BEFORE = Layout(), Deployment()
+
+Fence = Annotated[
+    tuple[str, ...],
+    Parameter(help="The fence device of a new machine, as for `init`; default: that of the old."),
+]

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
+from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
 from holdfast.console.deploy.acceptance import Verifying
 from holdfast.console.deploy.drivers import Place, Steps
 from holdfast.console.deploy.home import Home
-from holdfast.console.deploy.running import report
 from holdfast.console.provision import key_list, shutting_out
 from holdfast.console.provision.operators import save
 from holdfast.errors import HoldfastError

@@ -7,8 +7,8 @@ from holdfast.config.live import differing, layout
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import CLUSTER
-from holdfast.console.deploy.rollout import Options, begin
-from holdfast.console.deploy.running import require_unchanged
+from holdfast.console.deploy.rollout import begin
+from holdfast.console.deploy.running import Options, require_unchanged
 from holdfast.console.provision import certificates
 from holdfast.errors import HoldfastError
 

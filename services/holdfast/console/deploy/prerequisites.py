@@ -6,10 +6,10 @@ The deb and rpm packages take their dependencies from the same tables.
 import re
 from importlib.metadata import version
 
+from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
 from holdfast.console.deploy.machine import CLUSTER, ETC, PACKAGED_WHEELS
 from holdfast.console.deploy.remote import Remote
-from holdfast.console.deploy.running import report
 from holdfast.kinds.filesystem.needs import packages
 
 _FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")

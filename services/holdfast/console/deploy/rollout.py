@@ -6,15 +6,12 @@ cut short goes on where it was when it is run again.
 
 from collections.abc import AsyncIterator, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
-
-from cyclopts import Parameter
 
 from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
-from holdfast.client.arguments import Timeout
+from holdfast.client.arguments import LONGEST_REASON
+from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
 from holdfast.console.config import copies, retired
@@ -25,24 +22,10 @@ from holdfast.console.deploy.drivers import Place, driver_for, on_each, side_by_
 from holdfast.console.deploy.home import Home, locked
 from holdfast.console.deploy.preflight import Restart, heard, lost_copies, majority_at_risk
 from holdfast.console.deploy.remote import NoAnswer
-from holdfast.console.deploy.running import Moving, Running, report, require_unchanged
+from holdfast.console.deploy.running import Options, Running, require_unchanged
 from holdfast.console.provision import key_list
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import group_entity, volume_entity
-
-
-@Parameter(name="*")
-@dataclass(frozen=True, kw_only=True)
-class Options(Moving):
-    """Of every command that changes places."""
-
-    state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
-    """The folder of `holdfast init`: default $HOLDFAST_HOME."""
-    timeout: Timeout = 180.0
-    """How long to wait for a healthy cluster after each step: seconds, or a duration such as 5m."""
-
-
-USUAL = Options()
 
 
 class Rollout:
@@ -51,12 +34,13 @@ class Rollout:
     def __init__(
         self, home: Home, options: Options, reason: str, stack: AsyncExitStack, package: Path | None
     ) -> None:
-        self.home, self._options, self._reason, self._stack = home, options, reason, stack
+        self.home, self.options, self._reason, self._stack = home, options, reason, stack
         self.driver = driver_for(home, package)
         self.steps = self.driver.steps
         self.text = home.text()
         """The cluster file that the places are to have."""
         self.places: list[Place] = []
+        self.changed = False
         self._running: Running | None = None
         self._equipped: set[str] = set()
         self._extends: dict[str, bool] = {}
@@ -71,7 +55,8 @@ class Rollout:
             where = self.home.which.find()
             bus = await where.connect()
             self._stack.push_async_callback(bus.close)
-            self._running = Running(bus, where, self._reason, self._options.timeout, self._options)
+            why = ": ".join(filter(None, [self._reason, self.options.reason]))[:LONGEST_REASON]
+            self._running = Running(bus, where, why, self.options.timeout, self.options)
             self._running.absent |= set(key_list.shut_out(self.home.path))
         return self._running
 
@@ -88,7 +73,7 @@ class Rollout:
         status, verifier = await cluster.status(), cluster.verifier()
         if not status.configuration and status.leader in self.home.admitted(parsed(self.text)):
             with suppress(NoAnswer):  # the folder may still name a replaced witness
-                leader = await self._inspect(status.leader)
+                leader = await self.inspect(status.leader)
                 # Such a version is also too old to tell its configuration.
                 if not await self._extend_leases([leader]):
                     return await self._leaders_file(leader)
@@ -124,7 +109,7 @@ class Rollout:
         hosts, files = parsed(self.text).nodes.keys() & self.home.admitted(parsed(self.text)), []
         for name in hosts:
             with suppress(NoAnswer):
-                if text := (await self._inspect(name)).found["text"]:
+                if text := (await self.inspect(name)).found["text"]:
                     files.append(parsed(text))
         return len(files) * 2 > len(hosts) and copies.agreed(base, unsigned, files)
 
@@ -134,7 +119,7 @@ class Rollout:
         self.home.settings().check()
         self.home.make_keys(wanted)
         await self._equip(also)
-        self.places = await side_by_side(map(self._inspect, self._names(also)))
+        self.places = await side_by_side(map(self.inspect, self._names(also)))
         for place in (one for one in self.places if one.found.get("left") and not rebuilds):
             problem, cure = "has left its cluster for a rescue", "run `holdfast rebuild`"
             raise HoldfastError(problem, place=place.name, cure=cure)
@@ -163,7 +148,8 @@ class Rollout:
         found = await side_by_side(acceptance.ask(self.home.remote(self.text, n)) for n in names)
         return dict(zip(names, found, strict=True))
 
-    async def _inspect(self, name: str) -> Place:
+    async def inspect(self, name: str) -> Place:
+        """What a place's machine has."""
         remote, files = self.home.remote(self.text, name), self.home.bundle(self.text, name)
         return Place(name, remote, await remote.run(self.steps.inspect_machine, files))
 
@@ -178,7 +164,7 @@ class Rollout:
             host = place.name in parsed(self.text).nodes
             place.environment = await self.driver.provide(place, upgrade=upgrade, host=host)
             place.stale = await place.remote.run(self.steps.check, place.files, place.environment)
-            if machine.WORKLOADS in place.stale and not (upgrade and self._options.move):
+            if machine.WORKLOADS in place.stale and not (upgrade and self.options.move):
                 place.stale.remove(machine.WORKLOADS)
 
         await side_by_side(self.driver.require(place, upgrade=upgrade) for place in self.places)
@@ -188,8 +174,9 @@ class Rollout:
         if await key_rollout.allow_version(self.home, self.steps, self.places):
             key_list.record(self.home.path)
             await on_each(self._reason, "preparing", one, self.places)
+        self.changed |= any(one.stale for one in self.places)
         if running:
-            await self._permit()
+            await self.permit()
 
     async def start(self, places: Iterable[Place]) -> None:
         """Start what does not run there."""
@@ -201,7 +188,8 @@ class Rollout:
 
         await on_each(self._reason, "starting", one, list(places))
 
-    async def _permit(self) -> None:
+    async def permit(self) -> None:
+        """Refuses if the restarts would endanger the majority or a group."""
         cluster, wanted = await self.cluster(), parsed(self.text)
         restarts = await self._restarts()
         away = wanted.places().keys() - {one.name for one in self.places}
@@ -215,12 +203,12 @@ class Rollout:
         for place in (one for one in self.places if one.runs and one.stale):
             new, old = parsed(self.text), parsed(place.found["text"])
             hosts = [one.nodes[place.name] for one in (new, old) if place.name in one.nodes]
-            stays = hosts and not self._options.move  # else no group is there to be at risk
+            stays = hosts and not self.options.move  # else no group is there to be at risk
             votes = [place.name in one.cluster.all_voters() for one in (new, old)]
             restart = Restart(
                 place=place.name,
                 services=place.stale,
-                empties=self._options.move,
+                empties=self.options.move,
                 keeps_children=not stays
                 or await place.remote.run(
                     self.steps.keeps_workloads, place.files, place.environment

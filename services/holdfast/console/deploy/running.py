@@ -6,16 +6,19 @@ import getpass
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated
 
 from cyclopts import Parameter
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
 from holdfast.client import migrations
+from holdfast.client.arguments import DryRun, Reason, Timeout
 from holdfast.client.connection import Target
 from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import plain, report
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.console.config.sending import send
@@ -42,9 +45,9 @@ from holdfast.wire import GroupRequest, MaintenanceRequest, StatusReply
 
 MAINTENANCE = 900.0
 """Seconds: enough for a restart that times out, and for the way back."""
+RELEASE_WITHIN = 30.0
+"""Seconds for which an interrupted command tries to end its maintenance."""
 AGAIN = "see `holdfast status`, correct that, and run this command again"
-_console = Console(highlight=False, soft_wrap=True, markup=False)
-report = _console.print
 Problems = Callable[[StatusReply, StatusReply], list[str]]
 """What is wrong in the second status; the first is from before the step."""
 Restarter = Callable[[str, list[str]], Awaitable[None]]
@@ -70,6 +73,23 @@ class Moving:
 NO_MOVES = Moving()
 
 
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Options(Moving):
+    """Of every command that changes places."""
+
+    state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
+    """The folder of `holdfast init`: default $HOLDFAST_HOME."""
+    timeout: Timeout = 180.0
+    """How long to wait for a healthy cluster after each step: seconds, or a duration such as 5m."""
+    reason: Reason = ""
+    """Why you do this. It is kept in the event log."""
+    dry_run: DryRun = False
+
+
+USUAL = Options()
+
+
 class Running:
     """`timeout` is in seconds, for each wait. Every method raises HoldfastError."""
 
@@ -85,6 +105,7 @@ class Running:
         self.problems: Problems = lambda _, now: health_problems(now, self.absent, self.ignored)
         self.cure = AGAIN
         """What `settled` waits to end, and its advice if that lasts."""
+        self._restarting = False
 
     async def status(self) -> StatusReply:
         """What the leader sees."""
@@ -160,7 +181,9 @@ class Running:
             if services:
                 before = await self.status()
                 report(f"{place}: restarting {', '.join(services)}")
+                self._restarting = True
                 await restart(place, services)
+                self._restarting = False
                 if plan.affects_leases:
                     await self.undisturbed(before, f"{place} was restarted")
 
@@ -249,15 +272,17 @@ class Running:
         try:
             await self.begin_maintenance(node, seconds)
             yield
-        except HoldfastError:
-            try:
-                await self.settled()
-                await self.release(node)
-            except HoldfastError:
+        except BaseException as error:
+            # A restart goes on at its place when the command is interrupted, and needs the cover.
+            failed = isinstance(error, HoldfastError)
+            if failed or not self._restarting:
+                with suppress(HoldfastError, TimeoutError):
+                    async with asyncio.timeout(None if failed else RELEASE_WITHIN):
+                        await self.settled()
+                        await self.release(node)
+                    left = ""
+            if left:
                 report(left, style="yellow")
-            raise
-        except BaseException:
-            report(left, style="yellow")
             raise
         await self.release(node)
 
@@ -294,7 +319,7 @@ class Running:
             return base
         require_unchanged(now.latest, base)
         new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text), in_file=True)
-        if not await send(self.bus, self._where, new, now, self._reason, _console):
+        if not await send(self.bus, self._where, new, now, self._reason, plain()):
             raise HoldfastError("is not stored", place="the new cluster file", cure=AGAIN)
         return recall(self._where.secrets).number
 

@@ -109,6 +109,8 @@ def require_watchdog(manifest: Manifest) -> None:
 def judge_fencing(output: str, state: Path, agent_cure: str) -> None:
     """Refuses what `holdfast config check --json` has found. `state` is the place's folder."""
     report = json.loads(output)
+    for one in report.get("errors", []):
+        raise Failed(one["problem"], one["cure"])
     # A place that runs with a conflict of claims can still be upgraded; its monitor reports it.
     borne = report.get("claims", []) if (state / "failover_decider").exists() else []
     for one in report["problems"]:

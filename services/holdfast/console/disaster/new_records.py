@@ -7,15 +7,16 @@ import msgspec
 
 from holdfast import clock
 from holdfast.client.leader import ask
+from holdfast.client.recording import login
+from holdfast.client.terminal import report
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import copied, replicated, volumes_of
 from holdfast.console.deploy import disaster_steps
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, on_each, side_by_side
 from holdfast.console.deploy.rollout import Rollout
-from holdfast.console.deploy.running import AGAIN, report
+from holdfast.console.deploy.running import AGAIN
 from holdfast.console.disaster import renewing, sources
-from holdfast.console.disaster.asking import login
 from holdfast.console.disaster.rebuild_plan import Plan
 from holdfast.console.disaster.survivors import Machines, Survivor
 from holdfast.errors import HoldfastError

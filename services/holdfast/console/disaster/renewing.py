@@ -1,12 +1,13 @@
 """Gives a host fresh copies in place of those that it has lost."""
 
 from holdfast.bus.bus import Bus
+from holdfast.client.recording import login
+from holdfast.client.terminal import report
 from holdfast.client.volumes import ask_storage
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import copied, replicated
 from holdfast.console import volume_progress
-from holdfast.console.deploy.running import AGAIN, report
-from holdfast.console.disaster.asking import login
+from holdfast.console.deploy.running import AGAIN
 from holdfast.errors import HoldfastError
 from holdfast.wire.volumes import ChangeMember, VolumeRequest
 

@@ -19,7 +19,8 @@ from typing import Literal
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
-from holdfast.client.connection import CLUSTER_FILE, Target, Which
+from holdfast.client.connection import CLUSTER_FILE, Target, Which, connected
+from holdfast.client.terminal import report
 from holdfast.clock import monotonic
 from holdfast.config.examination import monitor_host
 from holdfast.config.load import load
@@ -31,7 +32,6 @@ from holdfast.console.deploy.home import Home, exclusive
 from holdfast.console.deploy.key_steps import RELOAD_POLL, certificates_in, reload_bus
 from holdfast.console.deploy.machine import CLUSTER, Failed
 from holdfast.console.deploy.remote import NoAnswer
-from holdfast.console.deploy.running import report
 from holdfast.console.provision import key_list
 from holdfast.console.provision.credentials import bus_files
 from holdfast.console.provision.files import write
@@ -145,11 +145,8 @@ async def verifying(folder: KeyFolder, *also: str) -> dict[str, Verifying]:
 
     if others := [one for one in folder.places() if one not in found]:
         with suppress(HoldfastError):
-            bus = await folder.target.connect()
-            try:
+            async with connected(folder.target) as bus:
                 await asyncio.gather(*(ask(bus, one) for one in others))
-            finally:
-                await bus.close()
     return dict(sorted(found.items()))
 
 

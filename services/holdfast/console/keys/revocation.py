@@ -4,14 +4,16 @@ import contextlib
 from pathlib import Path
 
 from holdfast.client.configurations import Revision
-from holdfast.client.leader import LEADER_WITHIN, status_where
+from holdfast.client.connection import connected
+from holdfast.client.leader import LEADER_WITHIN, read_status
+from holdfast.client.terminal import report
 from holdfast.config.model import ClusterFile
 from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import SERVICES, as_text
 from holdfast.console.deploy.remote import NoAnswer
-from holdfast.console.deploy.running import report
+from holdfast.console.frame.endings import Unchanged
 from holdfast.console.keys import consequences
 from holdfast.console.keys.distribution import KeyFolder, distribute, try_new_certificates
 from holdfast.console.provision import key_list, nbd_clients, shutting_out
@@ -78,14 +80,11 @@ async def _ask(folder: KeyFolder) -> tuple[Revision | None, StatusReply | None]:
     """The configuration in use and the leader's view. Both commands must work without them."""
     in_use, status = None, None
     with contextlib.suppress(HoldfastError):
-        bus = await folder.target.connect()
-        try:
-            if status := await status_where(bus, lambda _: True, LEADER_WITHIN):
-                found = trusted(await Verifier(bus, folder.target).examine())
-                found.cluster()  # one that this version cannot read counts as unknown
-                in_use = found
-        finally:
-            await bus.close()
+        async with connected(folder.target) as bus:
+            status = await read_status(bus, LEADER_WITHIN)
+            found = trusted(await Verifier(bus, folder.target).examine())
+            found.cluster()  # one that this version cannot read counts as unknown
+            in_use = found
     return in_use, status
 
 
@@ -98,7 +97,7 @@ async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
         cure = (
             "`holdfast keys rotate` replaces its keys, and `holdfast deploy` finishes an admission"
         )
-        raise HoldfastError("is not shut out", place=place, cure=cure)
+        raise Unchanged(f"{place} is not shut out; {cure}")
     shutting_out.require_new_keys_possible(folder.path)
     await try_new_certificates(folder, place)
     others = folder.places()

@@ -1,7 +1,6 @@
 """Changes one group in steps: applies configurations, gives orders, and waits for their effect."""
 
 import asyncio
-import getpass
 from collections.abc import Callable
 from typing import Literal
 
@@ -9,17 +8,21 @@ from rich.console import Console
 
 from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
-from holdfast.client import configurations
+from holdfast.client import configurations, groups
+from holdfast.client.arguments import LONGEST_REASON
 from holdfast.client.connection import Target
+from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import ask, status_where
 from holdfast.clock import monotonic
 from holdfast.console.config import verified
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.errors import HoldfastError
-from holdfast.wire import GroupRequest, GroupStatus, Refused, StatusReply
+from holdfast.wire import GroupRequest, GroupStatus, StatusReply
 
 ASK_AGAIN = 2.0
+REFUSED_FOR = 10.0
+"""Seconds after which a refusal is final: the nodes' reports lag behind the step before."""
 STORE_TRIES = 6
 AGAIN = "run the same command again"
 Action = Literal["start", "stop", "switchover"]
@@ -83,27 +86,20 @@ class GroupChange:
     ) -> str | None:
         """None when the group is as wanted; else why not, as far as is known.
 
-        A new group starts by itself, but not one whose name was stopped before. A live migration
-        is waited for as long as it advances.
+        A new group starts by itself, but not one whose name was stopped before. Its start is
+        refused until its volumes exist, so that request is repeated until the time-out.
         """
-        deadline, refusal, begun, migration = monotonic() + timeout, "", False, None
-        while not await self.until(done, ASK_AGAIN):
-            if monotonic() >= deadline:
-                last = await self.until(lambda _: True, ASK_AGAIN)
-                if last is None or last.migration in (None, migration):
-                    return refusal or (last.reason if last else "no decider answers")
-                deadline, migration = monotonic() + timeout, last.migration
-            if not begun:
-                reply = await ask(self.bus, self._request(action, target))
-                refusal = reply.reason if isinstance(reply, Refused) else ""
-                begun = not refusal
+        deadline = monotonic() + (timeout if action == "start" else min(timeout, REFUSED_FOR))
+        request, outcome = self._request(action, target), None
+        while not await self.until(done, timeout if outcome and outcome.done else ASK_AGAIN):
+            if outcome and (outcome.incident or monotonic() >= deadline):
+                return outcome.reason
+            outcome = await request_and_wait(self.bus, request, timeout, quiet=True, itself=False)
         return None
 
     def _request(self, action: Action, target: str | None) -> GroupRequest:
-        who, why = getpass.getuser(), self._command
-        return GroupRequest(
-            action=action, group=self.group, target=target, operator=who, reason=why
-        )
+        why = ": ".join(filter(None, [self._command, self._reason]))
+        return groups.order(action, self.group, target, why[:LONGEST_REASON])
 
     async def until(
         self, wanted: Callable[[GroupStatus], bool], timeout: float
@@ -120,8 +116,3 @@ class GroupChange:
         """The error about the group, with the way to resume."""
         cure = f"see `holdfast events --group {self.group}`, then {AGAIN}"
         return HoldfastError(problem, place=f"group {self.group}", cure=cure)
-
-
-def stopped(group: GroupStatus) -> bool:
-    """Whether an operator's stop is complete and stored."""
-    return group.owner is None and group.stopped_by_operator and not group.storing

@@ -12,9 +12,8 @@
 import asyncio
 
 from holdfast.bus.bus import Bus
-from holdfast.client.leader import POLL, status_where
-from holdfast.clock import monotonic
-from holdfast.console.progress import Progress, roughly
+from holdfast.client.leader import status_where
+from holdfast.console.progress import Progress
 from holdfast.console.protect import folders
 from holdfast.console.protect.changing import AGAIN
 from holdfast.console.protect.data_plan import SWITCH_TAKES
@@ -26,8 +25,6 @@ from holdfast.wire import StatusReply
 
 CREATED_WITHIN = 120.0
 """Seconds beyond the time-out, for a volume and its file system."""
-LONGEST_MOVE = 3000.0
-"""Seconds; less than the `start_timeout` of folders that move."""
 
 
 class DataMove:
@@ -55,7 +52,7 @@ class DataMove:
             await takeover.manage(3, self._timeout)
             if self._mover.side == "local":
                 takeover.announce(4, "stop it, copy the rest, and start it on the volume")
-                await self._switch()
+                await self._mover.switch("volume", self._limit)
             await self._in_sync()
             await takeover.spread(5)
         except (HoldfastError, asyncio.CancelledError):
@@ -71,21 +68,7 @@ class DataMove:
         """The last pass that is made while the service runs tells how long the stop will be."""
         took = await self._mover.copy()
         expected = SWITCH_TAKES + self._draft.found.restart_takes + took
-        if expected > self._limit:
-            problem = f"the service would be stopped for about {roughly(expected)}"
-            cure = f"choose a quieter hour or raise --max-downtime, and {AGAIN}"
-            raise HoldfastError(problem, place=self._draft.found.title, cure=cure)
-        self._takeover.details.print(f"expected downtime, by the last pass: {roughly(expected)}")
-
-    async def _switch(self) -> None:
-        runs, problem = await self._mover.restart("volume", self._limit)
-        if not runs and self._mover.side != "local":
-            self._console.print(f"it does not start on the volume: {problem}; moving the data back")
-            runs, why = await self._mover.restart("local", LONGEST_MOVE, start=True)
-            problem = "; ".join(filter(None, [f"it did not start on the volume: {problem}", why]))
-        if not runs or self._mover.side != "volume":
-            raise self._takeover.failed(problem or "the last pass was interrupted")
-        self._console.print(f"it runs on the volume; the restart took {self._mover.took:.1f} s")
+        self._mover.check_downtime(expected, self._limit)
 
     async def _in_sync(self) -> None:
         await in_sync(self._takeover.bus, self._volume, self._draft.nodes, self._timeout)
@@ -93,18 +76,18 @@ class DataMove:
 
 async def in_sync(bus: Bus, volume: str, nodes: list[str], timeout: float) -> None:
     """Wait for every node's copy, for as long as it makes progress. Raises HoldfastError."""
-    deadline, reached, lacking = monotonic() + timeout, 0, nodes
+    lacking = nodes
+
+    def whole(status: StatusReply) -> bool:
+        nonlocal lacking
+        lacking, done, total = _out_of_sync(status, volume, nodes)
+        if done:
+            progress.update(done, total)
+        return not lacking
+
     with Progress("copying to the other nodes") as progress:
-        while monotonic() < deadline:
-            status = await status_where(bus, lambda _: True, timeout)
-            if status is not None:
-                lacking, done, total = _out_of_sync(status, volume, nodes)
-                if not lacking:
-                    return
-                if done != reached:
-                    deadline, reached = monotonic() + timeout, done
-                    progress.update(done, total)
-            await asyncio.sleep(POLL)
+        if await status_where(bus, whole, timeout, lambda now: _out_of_sync(now, volume, nodes)[1]):
+            return
     problem = f"the copy on {', '.join(lacking)} is not in sync"
     cure = f"see `holdfast volume status`, then {AGAIN}"
     raise HoldfastError(problem, place=f"volume {volume}", cure=cure)

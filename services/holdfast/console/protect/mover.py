@@ -6,19 +6,23 @@ import msgspec
 
 from holdfast.client.leader import POLL
 from holdfast.clock import monotonic
-from holdfast.console.progress import Progress
+from holdfast.console.progress import Progress, roughly
 from holdfast.console.protect import folders
-from holdfast.console.protect.changing import GroupChange
+from holdfast.console.protect.changing import AGAIN, GroupChange
+from holdfast.errors import HoldfastError
 from holdfast.kinds import registry
 from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import ActionFailed, Host
 from holdfast.kinds.folders import task as notes
-from holdfast.kinds.folders.task import Copying, Outcome, Request, Side, Task
+from holdfast.kinds.folders.task import Copying, Outcome, Request, Side, Started, Task
 from holdfast.kinds.section import ResourceSection
 from holdfast.local.boot import boot_id
 from holdfast.wire import GroupStatus
 
 MOST_PASSES = 8
+LONGEST_MOVE = 3000.0
+"""Seconds; less than the `start_timeout` of folders that move."""
+_WHERE = {"volume": "the volume", "local": "the local disk"}
 
 
 async def run_of(service: ResourceSection) -> list[str]:
@@ -70,6 +74,30 @@ class Mover:
         took = monotonic() - began
         self._change.details.print(f"pass {number} took {took:.1f} s")
         return took
+
+    def check_downtime(self, expected: float, limit: float) -> None:
+        """Raises HoldfastError if the stop would take too long."""
+        if expected > limit:
+            problem = f"the service would be stopped for about {roughly(expected)}"
+            cure = f"choose a quieter hour or raise --max-downtime, and {AGAIN}"
+            raise HoldfastError(problem, place=f"group {self._change.group}", cure=cure)
+        self._change.details.print(f"expected downtime, by the last pass: {roughly(expected)}")
+
+    async def switch(self, to: Side, within: float) -> None:
+        """Restart the service on that side, or else back on the other. Raises HoldfastError."""
+        console, started = self._change.console, notes.read(self._task, Started)
+        runs, problem = await self.restart(to, within)
+        # The pass onto the volume copies ids as they are.
+        same_ids = started is not None and not started.translation.needed
+        returns = self.side != "local" if to == "volume" else self.side == "local" and same_ids
+        if not runs and returns:
+            console.print(f"it does not start on {_WHERE[to]}: {problem}; moving the data back")
+            back: Side = "local" if to == "volume" else "volume"
+            runs, why = await self.restart(back, LONGEST_MOVE, start=True)
+            problem = "; ".join(filter(None, [f"it did not start on {_WHERE[to]}: {problem}", why]))
+        if not runs or self.side != to:
+            raise self._change.failed(problem or "the last pass was interrupted")
+        console.print(f"it runs on {_WHERE[to]}; the restart took {self.took:.1f} s")
 
     async def restart(self, to: Side, within: float, *, start: bool = False) -> tuple[bool, str]:
         """Have recovery move the data. Whether the service runs again, and what went wrong.

@@ -1,6 +1,5 @@
 """One use of `holdfast protect`: the plan, the operator's answer, the steps and the result."""
 
-import asyncio
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -8,7 +7,8 @@ from dataclasses import dataclass
 from holdfast.bus.bus import Bus
 from holdfast.client.configurations import Revision
 from holdfast.client.connection import Target
-from holdfast.client.terminal import Console, confirmed
+from holdfast.client.terminal import Console
+from holdfast.console.frame.endings import Refusal, Unchanged, confirm
 from holdfast.console.progress import roughly
 from holdfast.console.protect import addition, plan_text, preflight
 from holdfast.console.protect.changing import GroupChange
@@ -21,6 +21,7 @@ from holdfast.console.protect.observation import Observation, of_the_system
 from holdfast.console.protect.proposal import GroupOptions, propose
 from holdfast.console.protect.result import conclude
 from holdfast.console.protect.takeover import Takeover, Unreached
+from holdfast.kinds.adoptable import may_stay
 from holdfast.kinds.folders.task import KEPT, printable
 from holdfast.parsing.sizes import spelled
 
@@ -44,8 +45,7 @@ class Run:
         """Raises HoldfastError."""
         planned = await guests.propose(self.bus, self.now, found, options, switch)
         guests.show(self.console, planned)
-        if (code := await self._declined(planned.problems)) is not None:
-            return code
+        await self._confirm(planned.problems)
         plan, takeover = planned.plan, self._takeover(planned.plan.draft, planned.base)
         move = GuestMove(takeover, plan, switch, self.timeout)
         if plan.stage == "protected":
@@ -66,8 +66,7 @@ class Run:
         observation = Observation(found)
         proposed = await propose(self.bus, self.now, found, options, observation)
         plan_text.show(self.console, self.console if self.dry_run else self.details, proposed)
-        if (code := await self._declined(proposed.problems)) is not None:
-            return code
+        await self._confirm(proposed.problems)
         draft, takeover = proposed.draft, self._takeover(proposed.draft, proposed.base)
         try:
             if draft.data and proposed.volume:
@@ -92,11 +91,14 @@ class Run:
         """Move the folders that only the takeover has shown. Whether they have moved."""
         found, named = takeover.draft.found, printable(", ".join(folders))
         self.console.print(f"meanwhile it has also written to {named}", style="bold")
-        if (
-            not any(map(of_the_system, folders))
-            and await self._add(takeover, found, folders, []) == 0
-        ):
-            return True
+        if not any(map(of_the_system, folders)):
+            try:
+                await self._add(takeover, found, folders, [])
+                return True
+            except Refusal:
+                pass
+            except Unchanged:
+                return True
         options = [word for path in folders for word in ("--data", path)]
         command = shlex.join(["holdfast", "protect", found.title, "--move-data", *options])
         self.console.print(
@@ -130,6 +132,8 @@ class Run:
         if paths is not None and (not leave or paths):
             wanted = [path for path in paths if path not in leave]
             plan = await addition.propose(change, cluster, found, wanted)
+        _, config = preflight.resource_of(cluster.groups[change.group], found.service)
+        leave = [path for path in leave if path not in may_stay(config)]
         for path, used in plan.used.items():
             self.console.print(printable(f"  the volume gets {path}: {spelled(used)}"))
         for path in leave:
@@ -138,10 +142,8 @@ class Run:
             self.console.print(f"estimated downtime: {roughly(plan.downtime)}", style="bold")
         plan_text.refuse(self.console, plan.problems)
         if not (plan.used or leave or plan.problems):
-            self.console.print("nothing is changed")
-            return 0
-        if (code := await self._declined(plan.problems, "Change its group?")) is not None:
-            return code
+            raise Unchanged("nothing is changed")
+        await self._confirm(plan.problems, "Change its group?")
         if leave:
             await addition.leave(change, found, leave)
         if plan.used:
@@ -149,12 +151,8 @@ class Run:
             self.console.print(f"it runs with that on the volume; FOLDER{KEPT} is the original")
         return 0
 
-    async def _declined(self, problems: list[str], question: str = "Protect it?") -> int | None:
-        if problems or self.dry_run:
-            self.console.print("nothing is changed")
-            return 1 if problems else 0
-        agreed = self.yes or await asyncio.to_thread(confirmed, self.console, question)
-        return None if agreed else 1
+    async def _confirm(self, problems: list[str], question: str = "Protect it?") -> None:
+        await confirm(question, yes=self.yes, dry_run=self.dry_run, refused=bool(problems))
 
     def _takeover(self, draft: Draft, base: bytes) -> Takeover:
         return Takeover(

@@ -16,10 +16,11 @@ from holdfast.bus.bus import Bus
 from holdfast.checks.names import endpoint
 from holdfast.client import configurations
 from holdfast.client.connection import Target
+from holdfast.client.groups import stopped
 from holdfast.client.leader import POLL
 from holdfast.clock import monotonic
 from holdfast.console.protect import processes
-from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
+from holdfast.console.protect.changing import AGAIN, GroupChange
 from holdfast.console.protect.draft import Draft, appended, as_new
 from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import unmanaged
@@ -116,8 +117,8 @@ class Takeover(GroupChange):
         problem = await self.order("start", _active, timeout)
         if problem is None:
             return
-        if not problem and (checks := self.draft.checks.get(self.draft.found.title)):
-            problem = "does it answer at {} port {}?".format(*endpoint(checks[0]) or ())
+        if checks := self.draft.checks.get(self.draft.found.title):
+            problem += "; does it answer at {} port {}?".format(*endpoint(checks[0]) or ())
         raise self.failed(f"it has not started within {timeout:g} s: {problem}")
 
     async def _try_address(self) -> None:

@@ -13,21 +13,17 @@ import asyncio
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.client.groups import waiting
+from holdfast.client.groups import stopped, waiting
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
-from holdfast.console.progress import roughly
 from holdfast.console.protect import folders
-from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
-from holdfast.console.protect.data_move import LONGEST_MOVE
+from holdfast.console.protect.changing import AGAIN, GroupChange
 from holdfast.console.protect.guest.switching import Switch, about
 from holdfast.console.protect.mover import Mover
 from holdfast.console.unprotect import host
 from holdfast.console.unprotect.plan import Plan, Service
 from holdfast.errors import HoldfastError
-from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
-from holdfast.kinds.folders.task import Started, Task
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus, StatusReply
 from holdfast.wire.surveys import Proposal, SurveyReply, SurveyRequest
@@ -125,9 +121,9 @@ class Steps:
         self._state = f"{plan.group} may have no other node now"
         await self._change.apply(self._files.alone(unmoved=self._unmoved), step)
         await self._run_here()  # it may have failed over before that
-        if mover is not None and section is not None:
+        if mover is not None:
             self._announce("stop it, copy the rest, and start it on the local disk")
-            await self._switch(mover, section.task())
+            await self._switch(mover)
 
     async def _run_here(self) -> None:
         change, node = self._change, self._plan.node
@@ -157,31 +153,19 @@ class Steps:
         task = replace(task, moving_from="", move_id="")
         mover = Mover(self._change, task, self._slowest, node, self._timeout)
         expected = self._plan.downtime(await mover.copy("copy-back"))
-        if expected > self._limit:
-            problem = f"the service would be stopped for about {roughly(expected)}"
-            cure = f"choose a quieter hour or raise --max-downtime, and {AGAIN}"
-            raise HoldfastError(problem, place=f"group {self._plan.group}", cure=cure)
-        self._console.print(f"expected downtime, by the last pass: {roughly(expected)}")
+        mover.check_downtime(expected, self._limit)
         return mover
 
-    async def _switch(self, mover: Mover, task: Task) -> None:
+    async def _switch(self, mover: Mover) -> None:
         alone = f"{self._plan.group} has no other node now"
         self._state = f"{alone}. Holdfast starts it on whichever side has all the data"
-        # The pass onto the volume copies ids as they are.
-        started = notes.read(task, Started)
-        same_ids = started is not None and not started.translation.needed
-        runs, problem = await mover.restart("local", self._limit)
-        if not runs and mover.side == "local" and same_ids:
-            self._console.print(f"it does not start on the local disk: {problem}; moving it back")
-            runs, why = await mover.restart("volume", LONGEST_MOVE, start=True)
-            problem = "; ".join(filter(None, [f"it did not start on the disk: {problem}", why]))
-        if mover.side == "volume":
-            self._state = f"{alone}, and its data is on the volume (`holdfast config rollback`)"
-        elif mover.side == "local":
-            self._state = f"{alone}, and all its data is on the local disk"
-        if not runs or mover.side != "local":
-            raise self._change.failed(problem or "the last pass was interrupted")
-        self._console.print(f"it runs on the local disk; the restart took {mover.took:.1f} s")
+        try:
+            await mover.switch("local", self._limit)
+        finally:
+            if mover.side == "volume":
+                self._state = f"{alone}, and its data is on the volume (`holdfast config rollback`)"
+            elif mover.side == "local":
+                self._state = f"{alone}, and all its data is on the local disk"
 
     async def _let_go(self) -> None:
         change, plan = self._change, self._plan

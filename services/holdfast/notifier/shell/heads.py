@@ -25,7 +25,7 @@ from holdfast.notifier.shell.record import TIMEOUT, Record
 from holdfast.service import Runtime
 from holdfast.wire import Refused
 from holdfast.wire.audit import (
-    DisasterRequest,
+    CommandRequest,
     Head,
     Heads,
     HeadsRequest,
@@ -67,7 +67,7 @@ class HeadKeeper:
         """Begin to follow and to listen."""
         rt = self._rt
         rt.spawn(self._follow(), "heads")
-        kinds = HeadsRequest | LossRequest | DisasterRequest
+        kinds = HeadsRequest | LossRequest | CommandRequest
         await rt.bus.serve(subjects.audit(rt.place), kinds, self._asked, Gate(rt))
 
     async def _follow(self) -> None:
@@ -112,10 +112,10 @@ class HeadKeeper:
                 self._written = self._saved
 
     async def _asked(
-        self, request: HeadsRequest | LossRequest | DisasterRequest
+        self, request: HeadsRequest | LossRequest | CommandRequest
     ) -> Heads | LossRecorded | Refused:
         try:
-            if isinstance(request, LossRequest | DisasterRequest):
+            if isinstance(request, LossRequest | CommandRequest):
                 return await self._record_loss(request)
             return await self._heads(request)
         except HoldfastError as error:
@@ -137,7 +137,7 @@ class HeadKeeper:
         )
         return await asyncio.to_thread(signed_heads, memory, rt.seed)
 
-    async def _record_loss(self, request: LossRequest | DisasterRequest) -> LossRecorded | Refused:
+    async def _record_loss(self, request: LossRequest | CommandRequest) -> LossRecorded | Refused:
         rt = self._rt
         rt.emit(request_event(request), entity=service_entity(rt.place, rt.service))
         if await rt.outbox.flush(WITHIN):

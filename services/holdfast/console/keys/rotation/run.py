@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
 
+from holdfast.client.connection import connected
 from holdfast.config.model import VolumeResource
 from holdfast.console.config import retired
 from holdfast.console.config.verified import trusted
@@ -142,14 +143,11 @@ class Run:
     @asynccontextmanager
     async def _cluster(self) -> AsyncIterator[Running]:
         """A connection for each step, since the operator's own key may have changed."""
-        bus = await self._folder.target.connect()
-        try:
+        async with connected(self._folder.target) as bus:
             cluster = Running(bus, self._folder.target, REASON, self._timeout)
             cluster.problems = lambda before, now: plan.setbacks(before, now, self.absent)
             cluster.cure = f"{AGAIN}. A place that is lost for good needs `holdfast keys revoke`"
             yield cluster
-        finally:
-            await bus.close()
 
 
 class PlacesBehind(HoldfastError):

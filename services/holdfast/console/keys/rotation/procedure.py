@@ -5,11 +5,10 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from holdfast.client.arguments import Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console, confirmed
-from holdfast.console.commands.config_apply import Yes
-from holdfast.console.deploy.running import report
+from holdfast.client.arguments import Timeout, Yes
+from holdfast.client.connection import Which
+from holdfast.client.terminal import report
+from holdfast.console.frame.endings import Refusal, Unchanged, agrees
 from holdfast.console.keys import distribution
 from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.keys.rotation import plan, record, scope
@@ -46,10 +45,9 @@ class What:
 class How:
     """How far the command goes."""
 
-    plan: bool = False
+    plan: Annotated[bool, Parameter(name=["--dry-run", "--plan"])] = False
     """Only show the plan, or the progress of an unfinished rotation."""
     yes: Yes = False
-    """Do not ask."""
     pause: Annotated[bool, Parameter(negative="--no-pause")] = True
     """Stop when people's new folders are written, so that they can fetch them in time."""
     finish: bool = False
@@ -65,20 +63,8 @@ class How:
 NAMES_ONLY, USUAL = What(), How()
 
 
-async def rotate(
-    *names: str, what: What = NAMES_ONLY, how: How = USUAL, which: Which = DEFAULT_CLUSTER
-) -> int:
-    """Replace keys, the route token or the authority, place by place. Nothing is restarted.
-
-    The cluster works after each step. If the command is interrupted, run it again.
-    Exit code 0: done, or paused for people to fetch their folders; 1: not confirmed, or stopped at
-    a step, and it says why.
-
-    Parameters
-    ----------
-    names
-        Whose keys and certificates are replaced: places, operators, `reader`, NBD clients.
-    """
+async def carry_out(names: tuple[str, ...], what: What, how: How, which: Which) -> int:
+    """Begin or resume a rotation. Returns the exit code, unless it ends early."""
     with distribution.opened(which) as folder:
         wanted = scope.chosen(
             folder, names, token=what.token, authority=what.authority, everything=what.everything
@@ -88,12 +74,12 @@ async def rotate(
         _require_same(run, wanted)
         _show(run)
         if how.plan:
-            return 0
+            raise Unchanged
         if begun is None:
             await run.permit(move=how.move_if_needed)
-            if not (how.yes or confirmed(Console(), "Replace them?")):
+            if not (how.yes or await agrees("Replace them?")):
                 report("nothing was changed; in a script, give --yes")
-                return 1
+                raise Refusal
             if how.move_if_needed:
                 await run.replace_earlier_data_paths()
             places = run.rotation.places

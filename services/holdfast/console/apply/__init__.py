@@ -1,0 +1,1 @@
+"""`holdfast config apply`: the plan for a new configuration, and its steps."""

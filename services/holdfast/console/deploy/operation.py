@@ -1,0 +1,73 @@
+"""A rollout as a command of its own: its `--dry-run`, its `--reason`, and whether it was needed."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from holdfast.applied.local_settings import overridden
+from holdfast.client.recording import record_reason
+from holdfast.client.terminal import report
+from holdfast.console.deploy import machine
+from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.drivers import Place, side_by_side
+from holdfast.console.deploy.remote import NoAnswer
+from holdfast.console.deploy.rollout import Rollout, begin
+from holdfast.console.deploy.running import Options
+from holdfast.console.frame.endings import Unchanged
+
+
+@asynccontextmanager
+async def operation(
+    options: Options, name: str, package: Path | None = None
+) -> AsyncIterator[Rollout]:
+    """As `begin`. Raises Unchanged at the end if no place has needed anything."""
+    async with begin(options, name, package) as rollout:
+        yield rollout
+    if not rollout.changed:
+        raise Unchanged
+    if options.reason:
+        await record_reason(rollout.home.which, name, options.reason)
+
+
+async def preview(rollout: Rollout, *changes: str) -> None:
+    """With `--dry-run`, show what each place would get, and raise Unchanged. Only reads.
+
+    `changes` say what the command is for, if every service has to restart for it.
+    Raises HoldfastError if the state of the cluster forbids the restarts.
+    """
+    if not rollout.options.dry_run:
+        return
+    for sentence in changes:
+        report(sentence, "bold")
+    names = rollout.home.admitted(parsed(rollout.text))
+    found = await side_by_side(_examine(rollout, name, all_stale=bool(changes)) for name in names)
+    for name, (sentence, _) in zip(names, found, strict=True):
+        report(f"  {name} {sentence}")
+    rollout.places = [place for _, place in found if place]
+    if any(one.runs and one.stale for one in rollout.places):
+        moves = "move if needed" if rollout.options.may_move else "keep running"
+        moves = "move off each host first" if rollout.options.move else moves
+        report(f"The places restart one at a time, and the groups {moves}.")
+        await rollout.permit()
+    raise Unchanged("nothing is changed")
+
+
+async def _examine(rollout: Rollout, name: str, *, all_stale: bool) -> tuple[str, Place | None]:
+    try:
+        place = await rollout.inspect(name)
+    except NoAnswer as error:
+        if (await rollout.home.remote(rollout.text, name).shell("true"))[0]:
+            raise
+        return f"{error.problem}, and gets that before Holdfast is installed", None
+    place.environment = place.found["environment"]
+    if not (place.runs and place.environment):
+        return "is started" if place.environment else "gets Holdfast, and is started", place
+    place.files, place.stale = rollout.home.bundle(rollout.text, name), place.found["running"]
+    if not all_stale:
+        stale = await place.remote.run(rollout.steps.check, place.files, place.environment)
+        place.stale = [one for one in stale if one != machine.WORKLOADS]
+    if place.stale:
+        return f"restarts {', '.join(place.stale)}", place
+    if overridden(parsed(place.found["text"]), parsed(rollout.text), None):
+        return "has other settings than this folder: see `holdfast config plan`", place
+    return "needs no restart", place
