@@ -91,6 +91,7 @@ nav:
       - Doctor and bug reports: docs/doctor.md
       - docs/health.md
   - Integrate:
+      - docs/scripts.md
       - docs/subscribe.md
       - docs/metrics.md
       - docs/traces.md

@@ -16,7 +16,8 @@ PAGE = Path("docs/commands.md")
 _HEAD = """# Commands
 
 `holdfast COMMAND --help` prints the same as this page. Unless a command says otherwise, its exit
-code is 0 on success, 1 if the request was refused or something is unhealthy, and 2 after an error.
+code is 0 on success, 1 if the cluster refuses a request or is unhealthy, and 2 if the command
+cannot do its work. [Scripts](scripts.md) describes the flags and results that all commands share.
 
 Commands that talk to a cluster take these options to find it:
 

@@ -33,6 +33,8 @@ async def test_the_standby_rescues_the_group(tmp_path):
             await place.kill()
         code, said = await run(rescue, timeout=SETTLE)
         assert (code, f"ledger runs on {standby}" in said) == (0, True), said
+        code, said = await run([*rescue, "--json"], timeout=SETTLE)
+        assert (code, '"changed":false' in said) == (0, True), said
 
         for place in lost:
             await place.start()

@@ -131,7 +131,7 @@ async def read_status(
     status = await _any_status(bus, wait, brief=brief)
     _asked_before.add(bus)
     asked, deadline = began, monotonic() + min(wait, CERTAIN_WITHIN)
-    while first and not _certain(status, asked - began) and monotonic() < deadline:
+    while first and monotonic() < deadline and not _certain(status, asked - began):
         await asyncio.sleep(FIRST_POLL + (monotonic() - began) / 8)
         asked = monotonic()
         status = await _any_status(bus, wait, brief=brief)

@@ -59,6 +59,8 @@ def diagnoses(site):
         except (subprocess.TimeoutExpired, ValueError):
             process.kill()
             return None
+    if "errors" in health:
+        return None
     return [one["diagnosis"] for one in (*health["groups"], *health["nodes"]) if one["diagnosis"]]
 
 

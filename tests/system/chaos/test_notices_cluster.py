@@ -70,7 +70,7 @@ async def test_an_acknowledgement_outlives_a_power_failure_of_every_place(tmp_pa
 
         async def acknowledged() -> bool:
             _, said = await run(cluster.holdfast("status", "--json"), timeout=90)
-            notes = json.loads(said)["notes"] if said.startswith("{") else []
+            notes = json.loads(said).get("notes", []) if said.startswith("{") else []
             return any("acknowledged by" in one and "a new fan" in one for one in notes)
 
         lost = await cluster.owner()

@@ -113,7 +113,7 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
         assert os.pread(copy.fileno(), BLOCK, LARGE - BLOCK) == b"n" * BLOCK
     assert await cluster.verified(other) == []
     code, said = await cluster.command("volume", "resize", VOLUME)
-    assert (code, "nothing to grow" in said) == (1, True), said
+    assert (code, "nothing to grow" in said) == (0, True), said
 
 
 async def test_rot_on_the_primary_survives_a_wrong_repair(cluster: VolumeCluster) -> None:

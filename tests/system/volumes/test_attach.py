@@ -110,7 +110,7 @@ async def test_a_file_system_outside_a_group(cluster: VolumeCluster, attaching: 
     code, said = await attaching.detach("--json")
     assert (code, json.loads(said)["path"]) == (0, str(disk)), said
     assert shown(disk) is None
-    assert (await attaching.detach())[0] == 1, "it is not attached"
+    assert (await attaching.detach())[0] == 0, "it is detached already"
     for node in ("alpha", "beta"):
         assert b"there" * 100 in cluster.device(node).read_bytes(), "on every copy"
 

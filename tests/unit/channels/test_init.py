@@ -8,8 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console import cli
-from holdfast.console.commands import backup
+from holdfast.console import backups, cli
 from holdfast.console.deploy import bundle
 from tests.support.channels import notice
 from tests.support.mail import mail_server
@@ -79,5 +78,5 @@ def test_a_backup_holds_the_files_of_channels(tmp_path: Path) -> None:
     (tmp_path / "channels.d").mkdir()
     for name in ("mail", "mail~"):
         (tmp_path / "channels.d" / name).write_text("s3cret")
-    saved = backup._keys(load(tmp_path / "cluster.toml"), tmp_path)
+    saved = backups._keys(load(tmp_path / "cluster.toml"), tmp_path)
     assert [name for name in saved if "channels.d" in name] == ["secrets/channels.d/mail"]

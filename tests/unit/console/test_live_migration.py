@@ -53,7 +53,7 @@ class VirtualBus:
     """Stands for `which` and its bus: the leader answers, and each status takes some time."""
 
     def __init__(self, world):
-        self._world = world
+        self._world, self.on_request = world, lambda: None
 
     async def connect(self):
         return self
@@ -68,6 +68,7 @@ class VirtualBus:
             if world.leader() is None:
                 raise BusTimeout("nobody leads", place="bus", cure="wait")
             return status(leading(world), world.now)
+        self.on_request()
         asked = GroupAsked if isinstance(request, GroupRequest) else OverrideAsked
         return world._asked(asked(1, request))
 
@@ -129,11 +130,11 @@ async def test_a_migration_that_is_called_off_fails_the_command_and_is_no_outage
     assert capsys.readouterr().out.splitlines()[-1] == "g0 is active on beta"
 
 
-@pytest.mark.parametrize(("lost", "after"), [("alpha", LONG - 2), ("beta", LONG + 0.85)])
+@pytest.mark.parametrize(("lost", "after"), [("alpha", LONG - 2), ("beta", LONG + 0.05)])
 async def test_a_boot_fails_the_command_and_the_copy_is_no_part_of_its_outage(
     world, options, capsys, lost, after
 ):
-    world.after(after, lambda: world.kill(lost))
+    options["which"].on_request = lambda: world.after(after, lambda: world.kill(lost))
     options["timeout"] = LONG
     assert await switchover("g0", **options) == 1
     assert "the guest had to boot" in capsys.readouterr().out

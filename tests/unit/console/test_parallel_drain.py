@@ -29,7 +29,7 @@ class Leader:
 
 async def test_readers_share_a_question_but_none_that_was_sent_before_them():
     leader = Leader(["g0"])
-    early = asyncio.create_task(read_status(leader))
+    early = asyncio.create_task(read_status(leader, wait=0))
     await leader.asked.wait()
     leader.put("g0", owner="beta")
     late = await asyncio.gather(*(read_status(leader) for _ in range(20)))
@@ -70,5 +70,5 @@ async def test_a_reader_of_the_whole_status_never_gets_a_brief_one():
             return request
 
     bus, wanted = Echo(), [True, True, False, True, False]
-    answers = await asyncio.gather(*(read_status(bus, brief=brief) for brief in wanted))
+    answers = await asyncio.gather(*(read_status(bus, wait=0, brief=brief) for brief in wanted))
     assert [one.brief for one in answers] == wanted

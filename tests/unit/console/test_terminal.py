@@ -77,5 +77,5 @@ def test_no_command_prints_on_a_console_that_replaces_emoji_codes():
     assert out.getvalue() == "ocf:heartbeat:IPaddr2 at fd00:a:b::1\n"
     for path in (one for top in ("services", "shared") for one in (ROOT / top).rglob("*.py")):
         text = path.read_text()
-        if re.search(r"(?<!class )\bConsole\(", text):
+        if re.search(r"(?<!class )\bConsole\(", text) and path.name != "terminal.py":
             assert "from holdfast.client.terminal import Console" in text, path

@@ -81,7 +81,7 @@ async def _of_leader(where: Target, console: Console, *, json: bool, watch: bool
             try:
                 await _once(bus, where, console, json=True)
             except Unreachable as error:
-                print_json(done=False, reason=error.problem)
+                print_json(done=False, reason=error.problem, wrong=[error.problem])
             await asyncio.sleep(WATCH_EVERY)
         if watch:
             await _watch(bus, where.cluster, console)

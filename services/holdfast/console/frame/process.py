@@ -68,16 +68,15 @@ class _Signals:
 
 def run(app: App, words: list[str]) -> int:
     """Run the command that the words name, print any error, and return the exit code."""
-    json = "--json" in itertools.takewhile(lambda word: word != "--", words)
     signals = _Signals()
     try:
         command, bound, _ = app.parse_args(words, exit_on_error=False)
         return signals.call(lambda: command(*bound.args, **bound.kwargs))
     except HoldfastError as error:
-        _print_error(error, json=json)
+        _print_error(error, words)
     except CycloptsError as error:
         usage = HoldfastError(str(error), place="the command line", cure="see --help")
-        _print_error(usage, json=json, text=False)
+        _print_error(usage, words, text=False)
     except BrokenPipeError:
         with tolerant():
             sys.stdout.write("\n")  # discards what Python would fail to write at its exit
@@ -85,10 +84,10 @@ def run(app: App, words: list[str]) -> int:
     except KeyboardInterrupt:
         number = signals.received or signal.SIGINT
         # For a command that follows the cluster, a signal is the normal end.
-        if json and not {"--follow", "-f", "--watch"} & set(words):
+        if not {"--follow", "-f", "--watch"} & set(words):
             cure = "see `holdfast status`, and run the command again"
             ended = HoldfastError(f"interrupted by {number.name}", place="holdfast", cure=cure)
-            _print_error(ended, json=True, text=False)
+            _print_error(ended, words, text=False)
         if number != signal.SIGINT:
             signal.raise_signal(number)  # a service manager takes only this for a clean stop
         return 128 + number
@@ -96,20 +95,23 @@ def run(app: App, words: list[str]) -> int:
         with tolerant():
             traceback.print_exc()
         cure = "see `holdfast status`; if this is a bug, send us this text and `holdfast report`"
-        _print_error(HoldfastError(f"unexpected {error!r}", place="holdfast", cure=cure), json=json)
+        _print_error(HoldfastError(f"unexpected {error!r}", place="holdfast", cure=cure), words)
     return ERROR
 
 
-def _print_error(error: HoldfastError, *, json: bool, text: bool = True) -> None:
+def _print_error(error: HoldfastError, words: list[str], *, text: bool = True) -> None:
     each = error.each()
+    reasons = [f"{one.place}: {one.problem}" for one in each]
     with tolerant():
         for one in each if text else ():
             warn(f"error: {one.place}: {one.problem}", "bold red")
             warn(f"cure: {one.cure}", "")
-        if json:
+        if "--json" in itertools.takewhile(lambda word: word != "--", words):
             print_json(
                 done=False,
                 changed=None,
-                reason="; ".join(f"{one.place}: {one.problem}" for one in each),
+                reason="; ".join(reasons),
                 errors=[{"place": e.place, "problem": e.problem, "cure": e.cure} for e in each],
+                # A monitor that counts the problems in `status` must not find none.
+                **({"wrong": reasons} if words[0] == "status" else {}),
             )
