@@ -22,11 +22,11 @@ _COMMANDS = {
     "up": ("up:up", "Run a whole cluster on this machine."),
     "down": ("up:down", "Stop the cluster that `up` left running."),
     "status": ("status:status", "Show nodes and groups."),
-    "health": ("health:app", "Show each layer from hardware to application, and the cause."),
+    "health": ("health:app", "Show the health of each layer, from hardware to application."),
     "web": ("web:app", "Show where the web page is served, and sign in to it."),
     "events": ("events:events", "Show past events, or follow new ones."),
     "incidents": ("incidents:incidents", "List incidents, newest first."),
-    "why": ("incidents:explain_incident", "Explain an incident, cause by cause."),
+    "why": ("incidents:explain_incident", "Explain what caused an incident."),
     "ack": ("notify:ack", "Pause the reminders of an incident for a while."),
     "switchover": ("group:switchover", "Stop a group cleanly and start it on another node."),
     "stop": ("group:stop", "Stop a group and keep it stopped."),
@@ -38,20 +38,20 @@ _COMMANDS = {
     ),
     "protect": ("protect:protect", "Take over a service that runs on this host."),
     "unprotect": ("unprotect:unprotect", "Return a protected service to this host, with its data."),
-    "lead": ("lead:lead", "Hand the deciders' leadership to a place."),
+    "lead": ("lead:lead", "Make a place the leader of the deciders."),
     "whatif": ("whatif:whatif", "Predict the outcome of a failure or a request."),
-    "init": ("init:init", "Make a cluster's file, keys and bundles."),
-    "deploy": ("deploy:deploy", "Install all places over ssh."),
+    "init": ("init:init", "Create a cluster's file, keys and bundles."),
+    "deploy": ("deploy:deploy", "Install all places (hosts and witnesses) over ssh."),
     "join": ("deploy:join", "Install a place's bundle on this machine."),
     "upgrade": ("deploy:upgrade", "Install another version, one place at a time."),
     "keys": ("keys:app", "List, revoke and replace the cluster's keys."),
-    "backup": ("backup:backup", "Back up the configuration, the keys and the record."),
+    "backup": ("backup:backup", "Back up the configuration, the keys and the event log."),
     "restore": ("backup:restore", "Unpack a backup."),
     "replace": ("replace:replace", "Give a place a new machine, disk or address."),
     "rescue": ("rescue:rescue", "Run a group on this host when its cluster is gone."),
     "rebuild": (
         "rebuild:rebuild",
-        "Make a whole cluster again after a rescue, or without its keys.",
+        "Rebuild the cluster after a rescue or the loss of its keys.",
     ),
     "doctor": ("doctor:doctor", "Check the cluster, or blank hosts, for mistakes."),
     "report": ("report:report", "Write one file for a bug report, without secrets."),
@@ -64,7 +64,7 @@ _COMMANDS = {
 }
 _GROUPS = {
     "config": (
-        "The cluster file.",
+        "Check, show and change the configuration.",
         {
             "check": ("config_check:check", "Check a cluster file and list its problems."),
             "plan": ("config_plan:plan_", "Show what applying a cluster file would do."),
@@ -75,12 +75,12 @@ _GROUPS = {
                 "config_history:diff",
                 "Compare the configuration with a file, or with the previous one.",
             ),
-            "history": ("config_history:history", "List what was applied: when, by whom, why."),
+            "history": ("config_history:history", "List the applied configurations."),
             "rollback": ("config_apply:rollback", "Apply an earlier configuration again."),
         },
     ),
     "volume": (
-        "Volumes and their copies.",
+        "Manage volumes and their copies.",
         {
             "list": ("volume:show", "Show every copy of every volume."),
             "status": ("volume:show", "Show the copies of one volume, or of all."),
@@ -90,15 +90,15 @@ _GROUPS = {
             "members": ("volume:members", "Add or remove a copy."),
             "clients": (
                 "volume_clients:clients",
-                "Certificates for NBD clients on other machines.",
+                "Manage the certificates of NBD clients on other machines.",
             ),
             "verify": ("volume_verify:verify", "Compare the copies with the primary's."),
-            "repair": ("volume_verify:repair", "Make copies that differ equal, or undo that."),
+            "repair": ("volume_verify:repair", "Repair copies that differ, or undo a repair."),
             "resize": ("volume:resize", "Grow a volume to the size in the cluster file."),
-            "resolve": ("volume:resolve", "End a split brain of DRBD."),
+            "resolve": ("volume:resolve", "End a DRBD split brain."),
             "snapshot": (
                 "volume_snapshot:app",
-                "Keep the present state of a group's volumes on one node.",
+                "Create, list and delete snapshots of a group's volumes.",
             ),
             "export": (
                 "volume_export:export",
@@ -106,7 +106,7 @@ _GROUPS = {
             ),
             "restore": (
                 "volume_restore:restore",
-                "Replace a group's volumes by a snapshot or an exported image.",
+                "Restore a group's volumes from a snapshot or an exported image.",
             ),
             "fallback": ("volume:fallback", "Undo an unfinished resync."),
         },
@@ -115,30 +115,30 @@ _GROUPS = {
         "Confirm or allow the fencing of a node.",
         {
             "confirm": ("fence:confirm", "Confirm that a silent node is off."),
-            "allow": ("fence:allow", "Switch off a silent node whose fence is held back."),
+            "allow": ("fence:allow", "Allow the postponed fencing of a silent node."),
         },
     ),
     "notify": (
-        "Messages to people.",
+        "List open problems, and test notification channels.",
         {
-            "list": ("notify:list_", "Show the open troubles."),
+            "list": ("notify:list_", "Show the open problems."),
             "test": ("notify:try_channel", "Send a test message to a channel."),
         },
     ),
     "audit": (
-        "Verify the record and past decisions.",
+        "Verify the event log and past decisions.",
         {
             "verify": (
                 "audit:audit_verify",
-                "Check the record for damage, forgery, gaps and actions without a cause.",
+                "Check the event log for damage, forgery, gaps and actions without a cause.",
             ),
             "heads": (
                 "audit:audit_heads",
-                "Print the heads that the places remember, to verify an export.",
+                "Print the signed heads of the event log, to verify an export.",
             ),
             "acknowledge": (
                 "audit:audit_acknowledge",
-                "Acknowledge what the record lacks after a lost or restored disk.",
+                "Acknowledge that events are missing after a disk was lost or restored.",
             ),
             "replay": (
                 "audit:audit_replay",
@@ -147,19 +147,19 @@ _GROUPS = {
         },
     ),
     "maintenance": (
-        "Work on the cluster, a node or a group without the decider's interference.",
+        "Manage maintenance of the cluster, a node or a group.",
         {
             "on": ("maintenance:on", "Begin maintenance for a limited time."),
-            "off": ("maintenance:off", "End a maintenance."),
+            "off": ("maintenance:off", "End maintenance."),
             "list": ("maintenance:list_", "Show maintenance and quarantine."),
         },
     ),
     "group": (
-        "One group.",
+        "Clear the failures of a group.",
         {"clear": ("maintenance:clear_group", "Forget a group's failures.")},
     ),
     "node": (
-        "One node.",
+        "Add, remove and drain nodes.",
         {
             "add": ("membership:add_node", "Add a host without a vote."),
             "remove": ("membership:remove_node", "Remove a host without a vote."),
@@ -169,7 +169,7 @@ _GROUPS = {
         },
     ),
     "operator": (
-        "The people who may give commands.",
+        "Manage the people who may give commands.",
         {
             "add": ("operator:add", "Give a person a key of their own."),
             "list": ("operator:list_", "List the operators' keys."),
@@ -177,7 +177,7 @@ _GROUPS = {
         },
     ),
     "witness": (
-        "The witness.",
+        "Add, remove and replace witnesses.",
         {
             "replace": ("membership:replace_witness", "Move a witness to a new machine."),
             "add": ("membership:add_witness", "Add a witness without a vote."),
@@ -185,11 +185,11 @@ _GROUPS = {
         },
     ),
     "voters": (
-        "The places that vote.",
+        "Choose the places that vote.",
         {"set": ("membership:set_voters", "Change the list of voters.")},
     ),
     "host": (
-        "One host of a cluster on this machine.",
+        "Kill or start a host of a cluster on this machine.",
         {
             "kill": ("up:kill_host", "Kill a host as a loss of power would."),
             "start": ("up:start_host", "Start a host that is off."),
@@ -201,14 +201,14 @@ _GROUPS = {
 def completion(shell: Literal["bash", "zsh", "fish"], /, *, json: bool = False) -> None:
     """Print the script that completes commands and options in a shell.
 
-    For bash: `holdfast completion bash > ~/.local/share/bash-completion/completions/holdfast`.
+    For bash, run `holdfast completion bash > ~/.local/share/bash-completion/completions/holdfast`.
 
     Parameters
     ----------
     shell
         The shell.
     json
-        Print it as JSON, under the key script.
+        Print the result as JSON, under the key script.
     """
     script = build().generate_completion(shell=shell)
     if json:
@@ -221,7 +221,7 @@ def build() -> App:
     """The command line as an application."""
     app = App(
         name="holdfast",
-        help="Keeps services running on a few hosts, and records what it did and why.",
+        help="Holdfast keeps services running on a few hosts, and records what it did and why.",
         default_parameter=Parameter(negative=()),
     )
     _register(app, _COMMANDS)

@@ -6,15 +6,15 @@ from rich.panel import Panel
 from rich.table import Table
 
 TASKS = {
-    "See how it is": "status health events incidents why ack audit doctor report web",
+    "Inspect the cluster": "status health events incidents why ack audit doctor report web",
     "Move, stop and start": "switchover stop start group try rehearse whatif",
     "Change what is protected": "protect unprotect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",
-    "Install and keep": "init deploy join upgrade backup restore bus-config completion",
-    "After a loss": "replace rescue rebuild",
-    "People and keys": "operator keys",
-    "Try it on this machine": "demo up down host",
-    "This program": "--help --version",
+    "Install, upgrade and back up": "init deploy join upgrade backup restore bus-config completion",
+    "Recover from a loss": "replace rescue rebuild",
+    "Manage people and keys": "operator keys",
+    "Try Holdfast on this machine": "demo up down host",
+    "About this program": "--help --version",
 }
 
 

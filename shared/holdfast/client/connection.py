@@ -159,11 +159,12 @@ class Which:
     """The options of every command that talks to a cluster."""
 
     state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
-    """The folder of `holdfast init` or `holdfast up`: default $HOLDFAST_HOME, else .holdfast."""
+    """The folder of `holdfast init` or `holdfast up`. The default is $HOLDFAST_HOME, or else
+    .holdfast."""
     config: Annotated[Path | None, Parameter(name=["--config", "-c"])] = None
     """The cluster file, for a cluster that was not started by `holdfast up`."""
     secrets: Path | None = None
-    """The folder of `holdfast init`; it needs `operator/operator.nk` only."""
+    """The folder of `holdfast init`. Only `operator/operator.nk` is needed from it."""
 
     def find(self) -> Target:
         """The cluster of `--config` and `--secrets`, else the state folder's, else this place's.

@@ -21,14 +21,14 @@ def agents(
     *,
     json: Annotated[bool, Parameter(negative="")] = False,
 ) -> None:
-    """List the installed OCF agents, or explain one: its parameters for the cluster file.
+    """List the installed OCF agents, or explain the parameters of one agent.
 
     Parameters
     ----------
     name
         The agent to explain, such as nginx or ocf:heartbeat:nginx.
     json
-        Print it as JSON.
+        Print the result as JSON.
     """
     console = Console()
     found = asyncio.run(_described(name))

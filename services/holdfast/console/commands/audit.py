@@ -57,21 +57,24 @@ async def audit_replay(
 ) -> int:
     """Replay the deciders' recorded inputs, and compare the results byte for byte.
 
-    The decisions are compared with the public record, too: that of the running cluster, or a file.
-    Exit code 0: the same, 1: a difference, 2: something could not be read.
+    The decisions are also compared with the event log, from the running cluster or from a file.
+
+    The command exits with 0 if the results are the same, 1 if they differ, and 2 if something
+    cannot be read.
 
     Parameters
     ----------
     journal
-        One `*.inputs` file, or a folder of them: default all places below the state folder.
+        An `*.inputs` file, or a folder of them. The default is those of all places in the state
+        folder.
     file
-        A file that `holdfast events --json` wrote: compare with it instead of the cluster's stream.
+        Compare with this output of `holdfast events --json` instead of the cluster's event log.
     offline
-        Do not compare with the record.
+        Do not compare with the event log.
     json
-        The report as one line of JSON.
+        Print the report as one line of JSON.
     timeout
-        How long it may take: seconds, or a duration such as 2h.
+        How long the replay may take, such as 90s or 2h.
     """
     console = Console()
     where = str(journal or state_folder(which.state))
@@ -205,23 +208,26 @@ async def audit_verify(
     signed: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Verify the record: hashes, signatures, gaps, forks, cut tails, and the cause of every action.
+    """Check the event log for damage, forgery, gaps, forks and actions without a cause.
 
-    Signatures are checked against the public keys in the secrets folder, if it is there. The
-    chains are compared with the heads that the places remember. The configuration in use must have
-    a signed request in the record. It says what is not signed, and what it cannot prove.
-    Exit code 0: nothing was found, 1: something is wrong, 2: the record could not be read.
+    Signatures are checked against the public keys in the secrets folder, if there is one. To find
+    missing ends, each chain of events is compared with its head, the latest event that the places
+    remember. The log must hold a signed request for the configuration in use. The report also says
+    what is unsigned or cannot be proved.
+
+    The command exits with 0 if nothing is wrong, 1 if something is, and 2 if the log cannot be
+    read.
 
     Parameters
     ----------
     json
-        The report as one line of JSON.
+        Print the report as one line of JSON.
     file
-        Verify a file that `holdfast events --json` wrote instead of the cluster's stream.
+        Verify this output of `holdfast events --json` instead of the cluster's event log.
     heads
-        Compare with these heads, too: a file that `holdfast audit heads` wrote before the export.
+        Also compare with this file, which `holdfast audit heads` wrote before the export.
     signed
-        What cannot be proved is a finding: an unsigned event, missing keys, missing heads.
+        Treat unsigned events, missing keys and missing heads as problems.
     """
     console = Console()
     saved = remembered.read(heads) if heads else []
@@ -237,9 +243,11 @@ async def audit_verify(
 
 
 async def audit_heads(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Print the signed heads of the chains that the places remember, for `audit verify --heads`.
+    """Print the signed heads of the event log's chains, for `audit verify --heads`.
 
-    Save them before you export the record. Exit code 0: printed, 2: no place remembers any.
+    A head identifies the latest event of a chain. Save the heads before you export the event log.
+
+    The command exits with 0 if the heads are printed, and 2 if no place remembers any.
 
     Parameters
     ----------
@@ -257,12 +265,13 @@ async def audit_heads(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> 
 async def audit_acknowledge(
     place: str, /, *more: str, reason: Reason, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Acknowledge what the record lacks since a place lost its disk or was restored from a backup.
+    """Acknowledge that events are missing because a place lost its disk or was restored.
 
-    Your signed request goes on the record. It covers exactly what `audit verify --signed` finds
-    now of the place's gaps, forks, new beginnings and missing or unsigned ends, and the causes
-    that are missing. It covers no changed event, and no later loss.
-    Exit code 0: it is recorded, or there is nothing to acknowledge; 2: it failed.
+    Your signed request is kept in the event log. It covers exactly the place's gaps, forks,
+    restarted chains and missing or unsigned ends that `audit verify --signed` finds now, and the
+    missing causes. It does not cover altered events or later losses.
+
+    The command exits with 0 if the loss is acknowledged or there is none, and 2 after an error.
 
     Parameters
     ----------
@@ -271,7 +280,7 @@ async def audit_acknowledge(
     more
         Further places.
     reason
-        What happened; on the record, and shown by each `audit verify`.
+        What happened. The event log keeps this text, and every `audit verify` shows it.
     """
     if not reason:
         raise HoldfastError("it is empty", place="--reason", cure="say what happened")

@@ -36,19 +36,20 @@ READABLE = 0o644
 async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     """Save what is needed to rebuild a place or the cluster, in one file that only you may read.
 
-    It holds the current and earlier cluster files, the record, and all keys and certificates, but
-    not the data of your services. Keep it encrypted and offline. An older file of that name is
-    replaced once the new one is complete.
+    The file holds the current and earlier cluster files, the event log, and all keys and
+    certificates, but not the data of your services. Keep it encrypted and offline. An older file of
+    the same name is replaced once the new one is complete.
 
-    Exit code 0: complete; 1: written, but some places' keys are missing; 2: not written.
+    The command exits with 0 if the backup is complete, 1 if it lacks the keys of some places, and 2
+    if it was not written.
 
     Parameters
     ----------
     file
-        Where to write it, for instance holdfast.tar.gz.
+        The file to write, such as holdfast.tar.gz.
     json
-        Print what is in it as JSON: cluster, made_at, version, configuration, places, without_keys
-        (places), stopped (groups that an operator had stopped) and events (how many).
+        Print a summary as JSON: cluster, made_at, version, configuration, places, without_keys
+        (places), stopped (groups that an operator had stopped) and events (their number).
     """
     where = which.find()
     async with connected(where) as bus:
@@ -73,21 +74,23 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CL
 
 @framed
 def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
-    """Unpack a backup: everything, or the files that one place needs. It overwrites nothing.
+    """Unpack a whole backup, or the files of one place, without overwriting anything.
 
-    It only writes files, and says what comes next. A backup has no votes, leases or service state,
-    because old votes could give a group two owners. A place that lost them learns from the others.
+    The command only writes files, and tells you the next step. A backup has no votes, leases or
+    service state, because old votes could give a group two owners. A place that has lost its state
+    learns from the others.
 
-    Exit code 0: complete; 2: files are missing. Fix the cause and run it again.
+    The command exits with 0 if all files are unpacked, and 2 otherwise. In that case, fix the cause
+    and run it again.
 
     Parameters
     ----------
     file
-        What `holdfast backup` wrote.
+        A file that `holdfast backup` wrote.
     out
-        Where to put the files: for a place /etc/holdfast.
+        The folder to unpack into. For a place, use /etc/holdfast.
     place
-        Only the cluster file and the keys of this place, as it needs them.
+        Unpack only the cluster file and this place's keys, in the layout that the place needs.
     """
     found = read(file)
     wanted = all_files(found) if place is None else files_of_place(found, place, file)

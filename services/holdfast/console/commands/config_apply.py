@@ -44,23 +44,28 @@ async def apply(
 ) -> int:
     """Make a cluster file the cluster's configuration, and carry out the steps that this needs.
 
-    It shows the plan and asks you to confirm. A changed group changes at its next start. A place
-    that is down gets the file when it returns. If the command is interrupted, run it again.
-    Exit code 0: all that the plan says has happened; 1: refused, or not all has happened.
+    The command shows the plan and asks you to confirm. Changes to a group take effect at its next
+    start. A place that is down gets the file when it returns. If the command is interrupted, run it
+    again.
+
+    The command exits with 0 if the plan is carried out or nothing needs to change, and 1 if the
+    change is refused, declined or incomplete.
 
     Parameters
     ----------
     file
-        The new cluster file. Without it, finish an interrupted apply.
+        The new cluster file. Leave it out to finish an interrupted apply.
     if_
-        Only if this is the configuration in use, by the first characters of its digest, which
-        `config plan` and `config history` show. A file that looks stale is then applied, too.
+        Apply the file only if the digest of the configuration in use begins with these characters.
+        `config plan` and `config history` show the digest. Even a file that looks stale is then
+        applied.
     reason
-        Why, for the record and for `config history`.
+        Why you do this. It is kept in the event log, and `config history` shows it.
     restart
-        A group to stop and start on its node, so that it changes now. May be given several times.
+        Restart this group on its node, so that its changes take effect now. You can repeat this
+        flag.
     timeout
-        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
+        How long to wait for the plan and for each step, such as 90s or 2m.
     """
     if file is None:
         now = await fetch_revision(which, 0)
@@ -83,16 +88,16 @@ async def rollback(
 ) -> int:
     """Apply an earlier configuration again, as a new one.
 
-    Exit codes as for `config apply`.
+    The exit codes are those of `config apply`.
 
     Parameters
     ----------
     number
-        The one to go back to: default the last one with another text. `config history` lists them.
+        A number from `config history`. The default is the latest configuration whose text differs.
     reason
-        Why, for the record and for `config history`.
+        Why you do this. It is kept in the event log, and `config history` shows it.
     timeout
-        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
+        How long to wait for the plan and for each step, such as 90s or 2m.
     """
     where = which.find()
     async with connected(where) as bus:
@@ -127,17 +132,17 @@ async def edit(
     steps: Steps = USUAL,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Change the configuration in use with $VISUAL or $EDITOR, then apply it, as `apply` does.
+    """Edit the configuration in use with $VISUAL or $EDITOR, and then apply it.
 
-    Your changes are kept in a file if they are not applied.
-    Exit codes as for `config apply`.
+    If your changes are not applied, they are kept in a file. The exit codes are those of
+    `config apply`.
 
     Parameters
     ----------
     reason
-        Why, for the record and for `config history`.
+        Why you do this. It is kept in the event log, and `config history` shows it.
     timeout
-        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
+        How long to wait for the plan and for each step, such as 90s or 2m.
     """
     require_terminal(unless=yes or steps.dry_run)
     now = await fetch_revision(which, 0)

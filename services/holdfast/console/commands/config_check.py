@@ -29,23 +29,25 @@ class _Result(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
-    """Check a cluster file. Exit code 0: it can be used, 2: it cannot.
+    """Check a cluster file, and list all of its problems.
 
-    Options of fence devices are compared with what their agents know, if these are installed here.
-    It also lists the node losses that the cluster could not survive (N+1). With `admission =
-    "enforce"` they are errors.
+    The options of fence devices are checked if their agents are installed on this machine. The
+    command also lists the nodes whose loss the cluster could not survive (N+1). These are errors if
+    `admission` is `"enforce"`.
+
+    The command exits with 0 if the file can be used, and 2 if it cannot.
 
     Parameters
     ----------
     file
         The cluster file.
     explain
-        Also explain the file: places, groups, start order, checks, and what the loss of each place
-        would do.
+        Also explain the places, groups, start order and checks, and the effect of losing each
+        place.
     json
-        Print {"file", "problems": [{"key", "problem", "cure", "line"}], "claims": [key of a problem
-        that is a conflict of claims], "weaknesses": [text], "notes": [text], "unchecked": [agent]};
-        with `--explain` "explained", too.
+        Print the result as JSON: file, problems (each with key, problem, cure and line), claims
+        (the keys of problems that are conflicting claims), weaknesses, notes and unchecked
+        (agents). `--explain` adds the key explained.
     """
     try:
         result = _examine(file, explain=explain)

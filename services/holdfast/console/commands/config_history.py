@@ -25,16 +25,16 @@ async def show(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Print the cluster's configuration as its author wrote it, with comments: a cluster file.
+    """Print the cluster file that is in use, as it was written and with its comments.
 
     Parameters
     ----------
     number
-        An earlier one: `config history` lists them.
+        The number of an earlier configuration, from `config history`.
     unverified
-        Print it even if no operator has signed it and it differs from your own file.
+        Print the configuration even if no operator has signed it and it differs from your own file.
     json
-        Print it as JSON: number, digest, text and unverified.
+        Print the result as JSON: number, digest, text and unverified.
     """
     found = await fetch_revision(which, number, unverified=unverified)
     if json:
@@ -52,14 +52,14 @@ async def show(
 async def diff(
     file: Path | None = None, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Compare the configuration in use with a file, or with the last that differed, line by line.
+    """Compare the configuration in use with a file or an earlier configuration, line by line.
 
-    Exit code 0: they are the same; 1: they differ.
+    The command exits with 0 if the two are the same, and 1 if they differ.
 
     Parameters
     ----------
     file
-        A cluster file: default the last configuration with another text.
+        A cluster file. The default is the latest configuration whose text differs.
     json
         Print the differences as JSON, under the key lines.
     """
@@ -82,15 +82,16 @@ async def diff(
 
 
 async def history(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """List the configurations that were applied, the newest first: who, when and why.
+    """List the applied configurations with their author, time and reason, newest first.
 
-    Exit code 0: each was signed by an operator; 1: one could not be verified, and is marked.
+    The command exits with 0 if an operator has signed each of them, and 1 if one is marked as
+    unverified.
 
     Parameters
     ----------
     json
-        Print them as JSON: in_use, and number, digest, operator, reason and signed_at of each;
-        unverified has the reason for each that could not be verified.
+        Print the list as JSON: in_use, history (each with number, digest, operator, reason and
+        signed_at) and unverified (why a configuration could not be verified).
     """
     where = which.find()
     async with connected(where) as bus:

@@ -43,10 +43,11 @@ async def plan_(
     timeout: Timeout = 120.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Say what a cluster file would change in the running cluster, and what would happen then.
+    """Show what a cluster file would change in the running cluster, and what would follow.
 
-    It simulates the deciders from their current state, and changes nothing.
-    Exit code 0: it can be applied, or is in use; 1: it cannot.
+    The command simulates the deciders from their current state, and changes nothing.
+
+    The command exits with 0 if the file can be applied or is in use, and 1 if it cannot be applied.
 
     Parameters
     ----------
@@ -55,7 +56,7 @@ async def plan_(
     json
         Print the plan as JSON.
     timeout
-        How long the prediction may take: seconds, or a duration such as 2m.
+        How long the prediction may take, such as 90s or 2m.
     """
     where = which.find()
     new = read_new(file)

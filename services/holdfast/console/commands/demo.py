@@ -111,22 +111,25 @@ async def demo(
     json: bool = False,
     folder: Annotated[Path, Parameter(name=["--folder"])] = FOLDER,
 ) -> int:
-    """Run a real cluster on this machine, kill a service and a host, starve a service, explain it.
+    """Demonstrate a restart, a failover and a diagnosis with a real cluster on this machine.
 
-    Exit code 0: every check passed; 1: one failed.
+    The demonstration kills a service and a host, starves a service, and explains what happened.
+
+    The command exits with 0 if every check passes, and 1 if one fails.
 
     Parameters
     ----------
     keep
         Leave the cluster running afterwards.
     compose
-        In containers, by the compose.yaml of this folder, instead of processes.
+        Run the cluster in containers, using the compose.yaml in the current folder.
     worst
-        Kill the host while it leads the deciders and all streams, too: the longest outage.
+        Kill the host while it also leads the deciders and all streams, which causes the longest
+        outage.
     json
         Print the outcome as one line of JSON, for programs.
     folder
-        Where state, logs and the ledger's data go; emptied at the start.
+        The folder for state, logs and the sample service's data. It is emptied at the start.
     """
     console = Console(stderr=json)
     stage = _stage(folder, compose=compose, console=console)

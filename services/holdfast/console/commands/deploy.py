@@ -29,15 +29,17 @@ from holdfast.errors import HoldfastError
 async def deploy(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Install and start every place over ssh, and wait until the cluster is healthy.
 
-    In a running cluster it sets up places that are blank or have a new Python, and brings renewed
-    certificates to the others. Changed settings in the folder's cluster file are applied.
-    It can be run again at any time.
+    In a running cluster, the command sets up places that are blank or have a new Python, and copies
+    renewed certificates to the others. It also applies changed settings from the folder's cluster
+    file. You can run it again at any time.
+
+    The command exits with 0 if all places are deployed, and 2 after a refusal or an error.
 
     Parameters
     ----------
     package
-        For places without a working Holdfast: its wheel, or a folder with all wheels. Default: the
-        package that is installed here; blank machines then get its dependencies, too.
+        Holdfast's wheel, or a folder with all wheels, for places without a working Holdfast. The
+        default is the package that is installed here. Blank machines then get its dependencies too.
     """
     async with operation(options, "deploy", package) as rollout:
         await preview(rollout)
@@ -62,16 +64,18 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
 
 @framed
 async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -> int:
-    """Bring every place to another version, newer or older, one place at a time.
+    """Install a newer or older version on every place, one place at a time.
 
-    Groups keep running. It stops at the first problem, with exit code 2. Run it again to resume, or
+    Groups keep running. The command stops at the first problem. Run it again to resume, or run it
     with the earlier package to go back.
+
+    The command exits with 0 if every place has the version, and 2 after a refusal or an error.
 
     Parameters
     ----------
     package
-        Holdfast's wheel, or a folder with all wheels. Default: the package that is installed here.
-        For places in containers, an image.
+        Holdfast's wheel, or a folder with all wheels. The default is the package that is installed
+        here. For places in containers, name an image.
     """
     async with operation(options, "upgrade", package) as rollout:
         if package is None and rollout.home.settings().image:
@@ -156,10 +160,13 @@ def _require_one_file(rollout: Rollout) -> None:
 
 @framed
 def join(bundle: Path, /) -> int:
-    """Install a place's bundle on this machine and start its services, also at every boot.
+    """Install a place's bundle on this machine, and start its services now and at every boot.
 
-    It needs root, and restarts no running service; a place that runs takes the bundle's keys. Under
-    systemd the services run from the Python environment of this command.
+    Run the command as root. It restarts no running service, but a running place takes the bundle's
+    keys. Under systemd, the services run from the Python environment of this command.
+
+    The command exits with 0 if the bundle or its new keys are installed, and 2 after a refusal or
+    an error.
 
     Parameters
     ----------

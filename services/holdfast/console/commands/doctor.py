@@ -12,18 +12,19 @@ _STYLES = {"pass": "green", "warn": "yellow", "fail": "bold red", "skip": "dim"}
 async def doctor(
     *, host: list[str] | None = None, json: bool = False, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Check every place of the cluster for mistakes, and name the cure of each. It changes nothing.
+    """Check every place for mistakes and say how to fix them, without changing anything.
 
-    Each line is pass, warn, fail or skip. As root on a place it needs no operator's key.
-    Exit code 0: no line fails; 1: one does; 2: the checks could not be run.
+    The result of each check is pass, warn, fail or skip. Root on a place needs no operator's key.
+
+    The command exits with 0 if no check fails, 1 if one fails, and 2 if the checks cannot be run.
 
     Parameters
     ----------
     host
-        Examine this machine over ssh instead, also before anything is installed: [USER@]ADDRESS,
-        a place of the cluster file, or `all` of them. Repeat it to try the network between them.
+        Examine a machine over ssh instead, even before anything is installed. Give [USER@]ADDRESS,
+        a place in the cluster file, or `all`. Repeat the flag to test the network between machines.
     json
-        Print {"lines": [{"check", "result", "places", "text", "cure"}], "counts": {result: count}}.
+        Print JSON with lines (each with check, result, places, text and cure) and counts by result.
     """
     console = Console(soft_wrap=True)
     with Console(stderr=True).status("examining the places"):

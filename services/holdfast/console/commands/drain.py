@@ -30,31 +30,32 @@ async def drain(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Switch a host's groups over to other nodes, and keep it empty.
+    """Switch a host's groups over to other nodes, and keep the host empty.
 
-    Its groups are moved one after the other, as by `switchover`: both nodes are asked before
+    The groups move one after the other. As with `switchover`, both nodes are checked before
     anything is stopped. A group that cannot move is listed, keeps running and stays protected.
     `holdfast node ready` ends the drain. If the command is interrupted, run it again.
 
-    Exit code 0: the host is empty; 1: a group is left there, or is now down.
+    The command exits with 0 if the host is empty, and 1 if the drain is refused, or a group remains
+    there or is now down.
 
     Parameters
     ----------
     node
         The host to empty.
     lasts
-        How long to keep groups off it: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+        How long to keep the host empty, such as 30m, 2h or 1d. The limit is 31 days.
     reason
-        Why; shown by `holdfast status` and on the record.
+        Why you do this. It is kept in the event log, and `holdfast status` shows it.
     timeout
-        How long to wait for each group: seconds, or a duration such as 2m. A live migration is
-        waited for as long as it advances.
+        How long to wait for each group, such as 90s or 2m. A live migration may take longer as long
+        as it makes progress.
     parallel
-        How many groups to move at a time, up to 64. The host is empty sooner, but groups that
-        stop and start together may each be down for longer. Live migrations share the network,
-        so each takes longer, and a busy guest may not finish.
+        How many groups to move at a time, up to 64. The host is empty sooner, but groups that stop
+        and start together may each be down for longer. Live migrations share the network, so each
+        takes longer, and a busy guest may not finish.
     offline
-        Shut guests down and boot them on the other node, also those that migrate live.
+        Shut guests down and boot them on the other node, even those that could migrate live.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
         group, why), killed (stops that had to kill), migrated (by group, the pause) and problem
@@ -94,10 +95,12 @@ async def ready(
     timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Let groups run on a host again, after `node drain` or a maintenance of it.
+    """Let groups run on a host again after `node drain` or maintenance.
 
-    They return by their failback policy, or by `holdfast switchover`.
-    Exit code 0: it is ready; 1: refused, or not stored in time.
+    Groups return according to their failback policy, or when you run `holdfast switchover`.
+
+    The command exits with 0 if the host is out of maintenance, 1 if the request is refused or not
+    stored in time, and 2 if no decider answers.
 
     Parameters
     ----------
@@ -106,7 +109,7 @@ async def ready(
     json
         Print the outcome as JSON: done, changed, incident and reason.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     """
     async with connected(which) as bus:
         status = await status_with(bus, node)

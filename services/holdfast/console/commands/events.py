@@ -35,21 +35,22 @@ async def events(
     reader: Path | None = None,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Show events: those of the last 15 minutes, or of `--since`; with `--follow`, new ones.
+    """Show the events of the last 15 minutes or of another period, or follow new events.
 
     Parameters
     ----------
     follow
         Follow new events until Ctrl-C. Past ones are shown only with `--since`.
     json
-        One CloudEvent per line, as published.
+        Print one CloudEvent per line, exactly as it was published.
     since
-        When to begin: 10m or "2 hours ago", yesterday, "monday 14:30", a time as printed here or
-        like 2026-01-31T12:00:00Z, or `all`. Without a zone it is local time.
+        Show events from this time on, such as 10m, "2 hours ago", yesterday, "monday 14:30",
+        2026-01-31T12:00:00Z, a time from this command's output, or `all`. A time without a zone is
+        local.
     group
-        Only events about this group.
+        Show only events about this group.
     reader
-        With `--follow`: the cluster's folder `reader`, instead of the operator's keys.
+        With `--follow`, use the cluster's `reader` folder instead of the operator's keys.
     """
     printer = _Printer(json=json, group=group)
     if reader is not None:

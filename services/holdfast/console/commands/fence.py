@@ -16,20 +16,22 @@ async def confirm(
     timeout: Timeout = EFFECT_WITHIN,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Confirm that a silent node is off, so that its groups can fail over. Signed with your key.
+    """Confirm that a silent node is off, so that its groups can fail over.
 
-    Confirm only if you have switched it off yourself, or seen it without power. If it is still
-    running, its groups run twice.
-    Exit code 0: accepted; 1: refused, or the leader changed and you must confirm again.
+    Confirm only if you have switched the node off yourself, or have seen it without power. If it is
+    still running, its groups will run twice. The confirmation is signed with your key.
+
+    The command exits with 0 if the confirmation is accepted or no longer needed. It exits with 1 if
+    the cluster refuses, or if the leader has changed and you must confirm again.
 
     Parameters
     ----------
     node
         The node that is off.
     boot
-        The boot to confirm: default the last that was heard.
+        The id of the boot that has ended. The default is the last one that the cluster heard from.
     timeout
-        How long to wait for the failover to begin: seconds, or a duration such as 2m.
+        How long to wait for the failover to begin, such as 90s or 2m.
     """
     return await send("confirm", node, boot, which, timeout)
 
@@ -37,17 +39,20 @@ async def confirm(
 @framed
 @with_reason("fence allow")
 async def allow(node: str, /, *, boot: str | None = None, which: Which = DEFAULT_CLUSTER) -> int:
-    """Let a silent node be switched off although its fence is held back. Signed with your key.
+    """Allow the cluster to switch off a silent node whose fencing it has postponed.
 
-    It overrides `fence_limit`, ends the wait for a host that may be booting, and switches off a
-    host even if its groups can run nowhere else.
-    Exit code 0: fencing has begun; 1: refused.
+    This overrides `fence_limit`, ends the wait for a host that may be booting, and switches a host
+    off even if its groups can run nowhere else. The request is signed with your key.
+
+    The command exits with 0 if fencing has begun or is no longer needed, and 1 if the cluster
+    refuses.
 
     Parameters
     ----------
     node
         The node that may be switched off.
     boot
-        The boot that may be ended: default the last that was heard.
+        The id of the boot that may be ended. The default is the last one that the cluster heard
+        from.
     """
     return await send("allow", node, boot, which)

@@ -36,32 +36,33 @@ async def switchover(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Stop a group cleanly and start it on another node. If that fails, it moves back.
+    """Stop a group cleanly and start it on another node. If that fails, the group moves back.
 
-    Before anything is stopped, both nodes are asked whether it can succeed. A guest with
-    `live_migration` keeps running; if it cannot migrate, it stays where it is.
+    Both nodes are checked before anything is stopped. A guest with `live_migration` migrates while
+    it runs; if it cannot migrate, it stays on its host.
 
-    Exit code 0: it runs on the new node; 1: refused, called off, rolled back, not finished in time,
-    a migrating guest had to boot, or a host was switched off because the group did not stop there.
-    With --at or --cancel, 0 means that the request is stored.
+    The command exits with 0 if the group runs on the requested node, even if it already did. With
+    --at or --cancel, 0 means that the request is stored. The command exits with 1 if the move is
+    refused, cancelled, rolled back or not finished in time, if a migrating guest had to boot, or if
+    a host was switched off because the group did not stop there.
 
     Parameters
     ----------
     group
         The group to move.
     to
-        The node to move it to: default the best other one.
+        The node to move the group to. The default is the best of the other nodes.
     at
-        Schedule it for this local time: 02:00, "sunday 02:00", "in 2h".
+        Schedule the switchover for a local time, such as 02:00, "sunday 02:00" or "in 2h".
     cancel
         Cancel the switchover that --at has scheduled.
     offline
-        Shut its guest down and boot it on the other node, instead of migrating it live.
+        Shut the guest down and boot it on the other node, instead of migrating it live.
     reason
-        Why, for the record: `status`, `why` and `events --group` show it.
+        Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m. A live migration is
-        waited for as long as it advances.
+        How long to wait for the result, such as 90s or 2m. A live migration may take longer as long
+        as it makes progress.
     json
         Print the outcome as JSON: done, changed, incident, phase, owner, reason and pause.
     """
@@ -111,22 +112,22 @@ async def stop(
 ) -> int:
     """Stop a group and keep it stopped, whatever happens, until `holdfast start`.
 
-    A group that is held stays down from then on. A stop that has failed is tried once more.
-    The stop is refused if something holds a file system of the group that it could not release.
+    This also keeps a held group from starting by itself, and tries a failed stop once more. The
+    cluster refuses if a file system of the group is in use and could not be released.
 
-    Exit code 0: it is stopped; 1: refused, failed or not finished in time, so it may still be
-    running.
+    The command exits with 0 if the group is stopped, even if it already was. It exits with 1 if the
+    stop is refused, fails or does not finish in time. The group may then still be running.
 
     Parameters
     ----------
     group
         The group to stop.
     force
-        Also if a file system is held. If the stop then fails, the host may be fenced.
+        Stop even if a file system is in use. If the stop then fails, the host may be fenced.
     reason
-        Why, for the record: `status`, `why` and `events --group` show it.
+        Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     json
         Print the outcome as JSON: done, changed, incident, phase, owner and reason.
     """
@@ -149,21 +150,22 @@ async def start(
 ) -> int:
     """Start a group that is held, has failed, or was stopped by an operator.
 
-    Exit code 0: it runs; 1: refused or not finished in time.
+    The command exits with 0 if the group runs, even if it already did, and 1 if the start is
+    refused, fails or does not finish in time.
 
     Parameters
     ----------
     group
         The group to start.
     on
-        The node to start it on: default the best one.
+        The node to start the group on. The default is the best node.
     accept_loss
-        With `--on`: start it even if that node's copies lack acknowledged writes. The loss is shown
-        and recorded.
+        With `--on`, start the group even if that node's copies lack acknowledged writes. The loss
+        is shown and recorded.
     reason
-        Why, for the record: `status`, `why` and `events --group` show it.
+        Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     json
         Print the outcome as JSON: done, changed, incident, phase, owner and reason.
     """

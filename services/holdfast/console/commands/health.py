@@ -34,7 +34,7 @@ _OF_HOLDFAST = (
 """Probes about Holdfast itself, whose good results come last in a line."""
 _THRESHOLD = re.compile(r" \(degraded from [^)]*\)$")
 
-app = App(name="health", help="Show each layer from hardware to application, and the cause.")
+app = App(name="health", help="Show the health of each layer, from hardware to application.")
 app.command(explain)
 
 
@@ -44,15 +44,16 @@ async def health(
 ) -> int:
     """Show each layer from hardware to application, and the cause of what is wrong.
 
-    A layer is `ok`, `warn`, `failing`, `unknown`, or `unsupported` if the machine lacks it.
-    Exit code 0: healthy, 1: `holdfast status` counts something shown as a problem, 2: no decider
-    answers.
+    A layer is `ok`, `warn`, `failing` or `unknown`. It is `unsupported` if the machine lacks it.
+
+    The command exits with 0 if all is healthy, 1 if it shows something that `holdfast status`
+    treats as a problem, and 2 if no decider answers.
 
     Parameters
     ----------
     name
-        A node, or a group on its owner; without it, every node. Write `node/NAME` or `group/NAME`
-        if both exist, or if the name is `explain`.
+        A node, or a group to show on its current node. The default is every node. Write `node/NAME`
+        or `group/NAME` if both exist, or if the name is `explain`.
     json
         Print every probe's result as JSON.
     """

@@ -35,11 +35,13 @@ _UNRECOGNISED = (
 def explain(
     file: Annotated[str, Parameter(allow_leading_hyphen=True)], /, *, json: bool = False
 ) -> int:
-    """Say what a saved report of a disk, a management board or the kernel means.
+    """Explain a saved report from a disk, a management board or the kernel.
 
-    The first word is `ok`, `warn`, `failing` or `unknown`, and a line for each finding follows.
-    The rules are those of the probes, but one file cannot show whether a counter grows.
-    Exit code 0: ok, 1: warn or failing, 2: unknown. It needs no cluster.
+    The command needs no cluster. It prints a verdict, and then a line for each finding. It applies
+    the rules of the probes, but a single file cannot show whether a counter is growing.
+
+    The command exits with 0 if the verdict is `ok`, 1 if it is `warn` or `failing`, and 2 if it is
+    `unknown`.
 
     Parameters
     ----------

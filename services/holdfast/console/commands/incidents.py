@@ -34,18 +34,18 @@ async def incidents(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """List incidents, newest first: time, group, cause, outage and outcome.
+    """List incidents with their time, group, cause, outage and outcome, newest first.
 
     Parameters
     ----------
     group
-        Only those of one group.
+        List only the incidents of this group.
     since
-        How far back, as for `holdfast events`: default 30 days.
+        How far back to look, written as for `holdfast events`. The default is 30 days.
     limit
-        The most incidents to list.
+        The maximum number of incidents to list.
     json
-        One JSON document.
+        Print the list as JSON.
     """
     now = datetime.now(UTC)
     start = arguments.parse_since(since, now) if since else now - DEFAULT_SINCE
@@ -101,17 +101,17 @@ async def explain_incident(
     width: int | None = None,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Explain an incident: its events by cause, with rules and evidence.
+    """Explain an incident by showing which event caused which, with the rules and the evidence.
 
     Parameters
     ----------
     wanted
-        The id of an incident or event, or its first characters; or a group, for its part of its
-        last incident. Default: the last incident; `holdfast incidents` lists them.
+        The id of an incident or event, or its first characters. The name of a group shows that
+        group's part in its last incident. The default is the last incident in `holdfast incidents`.
     json
-        One JSON document instead of a tree.
+        Print JSON instead of a tree.
     width
-        Columns to use: default those of the terminal.
+        The width of the output in columns. The default is the width of the terminal.
     """
     console = Console(width=width, force_terminal=True if width else None)
     events, telemetry = await _read(which.to_read())

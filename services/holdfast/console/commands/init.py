@@ -41,24 +41,27 @@ def init(
     renew: bool = False,
     san: list[str] | None = None,
 ) -> int:
-    """Make a cluster's folder: its file, keys, certificates and a bundle for each place.
+    """Create a folder with the cluster file, keys, certificates and a bundle for each place.
 
-    It replaces no key. With `--config` it makes keys only, unless `--bundles` is given.
+    Existing keys are never replaced. With `--config`, the command creates only keys, unless you add
+    `--bundles`.
+
+    The command exits with 0 if the folder is complete, and 2 after a refusal or an error.
 
     Parameters
     ----------
     config
         A cluster file of your own, instead of `--node` and the like.
     out
-        The folder: default $HOLDFAST_HOME.
+        The folder to create. The default is $HOLDFAST_HOME.
     bundles
-        With `--config`: make certificates and bundles too.
+        With `--config`, also create certificates and bundles.
     tls
-        Make a certificate authority (its key stays in `ca`) and certificates too.
+        Also create certificates and a certificate authority, whose key stays in `ca`.
     renew
         Renew all certificates, with the same authority, keys and names.
     san
-        An extra name in a place's certificate, as place=name; may be repeated.
+        An extra name in a place's certificate, as place=name. You can repeat this flag.
     """
     if out is None and not os.environ.get("HOLDFAST_HOME"):
         cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
@@ -128,9 +131,11 @@ def bus_config(
     out: Path,
     user: str | None = None,
 ) -> int:
-    """Write the nats-server configuration of one place: nats.conf and routes.conf.
+    """Write nats.conf and routes.conf, which configure the nats-server of one place.
 
-    Only you may read them, and the group of `--out` if that folder has mode 0750.
+    Only you can read the files. If the `--out` folder has mode 0750, its group can read them too.
+
+    The command exits with 0 if the files are written, and 2 after an error.
 
     Parameters
     ----------
@@ -141,12 +146,12 @@ def bus_config(
     secrets
         The place's own folder from `holdfast init`, by the path that nats-server will see.
     store
-        Where its nats-server keeps JetStream's data.
+        The folder in which nats-server keeps JetStream's data.
     out
-        Folder to write to.
+        The folder to write to.
     user
-        The user that nats-server runs as, if it is not you. It gets to read these files, and its
-        certificate and key. It is needed only once for a folder.
+        The user that nats-server runs as, if that is not you. This user may then read these files
+        and the server's certificate and key. You need the flag only once for a folder.
     """
     cluster, file = read(config, new=True)
     if place not in cluster.places():

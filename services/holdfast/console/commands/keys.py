@@ -44,7 +44,7 @@ def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     Parameters
     ----------
     json
-        Print them as JSON, with the public keys and the pins in full.
+        Print the result as JSON, with the public keys and the pins in full.
     """
     folder = find(which)
     listed = pins.read(folder.path)
@@ -105,18 +105,19 @@ def _certificates(folder: KeyFolder, holder: Holder) -> str:
 @framed
 @with_reason("keys revoke")
 async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Make a place's keys and certificates useless, without contacting it.
+    """Revoke the keys and certificates of a place, without contacting that place.
 
-    Nothing is restarted.
-    Exit code 1 means that it can still get in somewhere: the output says where, and the cure.
-    It can be run again at any time.
+    Nothing is restarted, and you can run the command again at any time.
+
+    The command exits with 0 if the place is shut out, and 2 after a refusal or an error. It exits
+    with 1 if the place still has access somewhere, and then says where and what to do.
 
     Parameters
     ----------
     place
         The host or witness.
     force
-        Revoke it even if it runs groups, or if the majority needs its vote.
+        Revoke the keys even if the place runs groups, or the majority needs its vote.
     """
     with opened(which) as folder:
         new = place not in key_list.shut_out(folder.path)
@@ -131,14 +132,18 @@ async def admit(
 ) -> int:
     """Give a revoked place new keys, and restart it.
 
-    The keys go to the machine at the place's address: make sure that it is yours.
+    The keys are sent to the machine at the place's address, so make sure that this machine is
+    yours.
+
+    The command exits with 0 if the place is admitted, 1 if some places do not know its new keys
+    yet, and 2 after a refusal or an error.
 
     Parameters
     ----------
     place
         The host or witness, repaired or on a new machine.
     package
-        The wheel, or folder of wheels, of the cluster's version, if the machine lacks that.
+        The wheel, or folder of wheels, of the cluster's version, if the machine lacks that version.
     """
     with opened(which) as folder:
         return await revocation.admit(folder, place, package)
@@ -150,15 +155,17 @@ async def admit(
 async def rotate(
     *names: str, what: What = NAMES_ONLY, how: How = USUAL, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Replace keys, the route token or the authority, place by place. Nothing is restarted.
+    """Replace keys, the route token or the certificate authority, one place at a time.
 
-    The cluster works after each step. If the command is interrupted, run it again.
-    Exit code 0: done, or paused for people to fetch their folders; 1: not confirmed, or stopped at
-    a step, and it says why.
+    Nothing is restarted, and the cluster works after each step. If the command is interrupted, run
+    it again.
+
+    The command exits with 0 if the rotation is complete, or has paused so that people can fetch
+    their folders. It exits with 1 if you decline or a step fails, and 2 if it refuses to begin.
 
     Parameters
     ----------
     names
-        Whose keys and certificates are replaced: places, operators, `reader`, NBD clients.
+        The places, operators, NBD clients or `reader` whose keys and certificates are replaced.
     """
     return await carry_out(names, what, how, which)

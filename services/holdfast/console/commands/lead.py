@@ -21,18 +21,21 @@ async def lead(
     timeout: Timeout = TAKE_OVER_TIMEOUT,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Hand the deciders' leadership to a place, e.g. before maintenance. Moves no workload.
+    """Make a place the leader of the deciders, for example before maintenance. No group moves.
+
+    The command exits with 0 if the place leads, even if it already did, and 2 if the handover is
+    refused or fails.
 
     Parameters
     ----------
     place
         The host or witness that is to lead.
     streams
-        Make it the leader of the bus's streams, too.
+        Also make the place the leader of the bus's streams.
     json
         Print the outcome as JSON: done, changed, leader and streams.
     timeout
-        How long to wait for the new leader: seconds, or a duration such as 2m.
+        How long to wait for the new leader, such as 90s or 2m.
     """
     where = which.find()
     async with connected(where) as bus:

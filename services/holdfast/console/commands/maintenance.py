@@ -27,27 +27,28 @@ async def on(
     timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Begin, or change, a maintenance of the cluster, or of one node or group. It always expires.
+    """Begin or change maintenance of the cluster, a node or a group. Maintenance always expires.
 
-    Exit code 0: it is in force; 1: refused, or not stored in time; 2: no decider answers.
+    The command exits with 0 if the maintenance is in force, 1 if the request is refused or not
+    stored in time, and 2 if no decider answers.
 
     Parameters
     ----------
     lasts
-        How long: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+        The duration, such as 30m, 2h or 1d. The limit is 31 days.
     reason
-        Why; shown by `holdfast status` and on the record.
+        Why you do this. It is kept in the event log, and `holdfast status` shows it.
     node
-        The node; without --node and --group it is the whole cluster.
+        The node. Without --node and --group, the command applies to the whole cluster.
     group
         The group.
     network
-        Work on the network: groups keep running without it for that time, at most 4 hours.
-        Meanwhile a group starts elsewhere only when its node is proven to be off.
+        Announce work on the network, for at most 4 hours. Groups keep running without the network.
+        During that time, a group starts elsewhere only if its node is proven to be off.
     json
         Print the outcome as JSON.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     """
     if network and (node is not None or group is not None):
         raise HoldfastError(
@@ -87,20 +88,21 @@ async def off(
 ) -> int:
     """End maintenance. The decider acts on the current state at once.
 
-    Exit code 0: it is over; 1: refused, or not stored in time; 2: no decider answers.
+    The command exits with 0 if the maintenance has ended or there was none, 1 if the request is
+    refused or not stored in time, and 2 if no decider answers.
 
     Parameters
     ----------
     node
-        The node; without --node and --group it is the whole cluster.
+        The node. Without --node and --group, the command applies to the whole cluster.
     group
         The group.
     network
-        End work on the network. The same as giving neither --node nor --group.
+        End work on the network. This is the same as giving neither --node nor --group.
     json
         Print the outcome as JSON.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     """
     where = which.find()
     scope, name = _about(where, None if network else node, None if network else group)
@@ -109,12 +111,14 @@ async def off(
 
 
 async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show what is in maintenance or in quarantine. Exit code 0, or 2: no decider answers.
+    """Show what is in maintenance or in quarantine.
+
+    The command exits with 0, or with 2 if no decider answers.
 
     Parameters
     ----------
     json
-        Print a list of {kind, scope, name, reason, operator, incident, left}; `left` in seconds.
+        Print a JSON list with kind, scope, name, reason, operator, incident and left (in seconds).
     """
     async with connected(which) as bus:
         reply = await read_status(bus, STORED_WITHIN)
@@ -138,10 +142,11 @@ async def clear_group(
 ) -> int:
     """Forget a group's failures. Its quarantine ends, and it may run on any of its nodes again.
 
-    Recovery tries again to restore a `guest_service` that it has given up. Differences between the
-    group's nodes are accepted, and no longer reported.
+    The recovery service tries again to restore a `guest_service` that it has given up on.
+    Differences between the group's nodes are accepted, and are no longer reported.
 
-    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
+    The command exits with 0 if the failures are cleared or there were none, 1 if the request is
+    refused or not stored in time, and 2 if no decider answers.
 
     Parameters
     ----------
@@ -150,7 +155,7 @@ async def clear_group(
     json
         Print the outcome as JSON.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     """
     request = ClearRequest(scope="group", name=group, operator=getpass.getuser())
     return await _carry_out(which.find(), request, timeout, json=json)
@@ -168,7 +173,8 @@ async def clear_node(
 ) -> int:
     """Forget a node's failures, and end its quarantine.
 
-    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
+    The command exits with 0 if the failures are cleared or there were none, 1 if the request is
+    refused or not stored in time, and 2 if no decider answers.
 
     Parameters
     ----------
@@ -177,7 +183,7 @@ async def clear_node(
     json
         Print the outcome as JSON.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result, such as 90s or 2m.
     """
     request = ClearRequest(scope="node", name=node, operator=getpass.getuser())
     return await _carry_out(which.find(), request, timeout, json=json)

@@ -44,18 +44,22 @@ async def add_node(
     distant: bool = False,
     options: Options = USUAL,
 ) -> int:
-    """Add a host without a vote. The other places are restarted one at a time; groups keep running.
+    """Add a host without a vote.
+
+    Holdfast restarts on the other places, one at a time, while the groups keep running.
+
+    The command exits with 0 if the host is in the cluster, and 2 after a refusal or an error.
 
     Parameters
     ----------
     node
-        The new host, as gamma=10.0.0.4.
+        The new host, such as gamma=10.0.0.4.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
-        the package.
+        The wheel, or folder of wheels, of the cluster's version. You do not need this with
+        containers, or with the deb or rpm package.
     distant
-        The host is at a second site: its copies are asynchronous, and it never takes over by
-        itself.
+        The host is at a second site. Its copies are asynchronous, and it never takes over
+        automatically.
     """
     name, address = cluster_file.pair(node, "NODE")
     async with operation(options, f"node add {name}", package) as rollout:
@@ -72,13 +76,15 @@ async def add_witness(
 ) -> int:
     """Add a witness. It has no vote until `holdfast voters set` gives it one.
 
+    The command exits with 0 if the witness is in the cluster, and 2 after a refusal or an error.
+
     Parameters
     ----------
     witness
-        The new witness, as arbiter=10.0.0.9.
+        The new witness, such as arbiter=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
-        the package.
+        The wheel, or folder of wheels, of the cluster's version. You do not need this with
+        containers, or with the deb or rpm package.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "arbiter=10.0.0.9")
     async with operation(options, f"witness add {name}", package) as rollout:
@@ -94,14 +100,19 @@ async def add_witness(
 
 @framed
 async def remove_node(node: str, /, *, gone: bool = False, options: Options = USUAL) -> int:
-    """Remove an empty place without a vote: stop its services and revoke its keys. Its data stays.
+    """Remove a host or witness that has no groups and no vote.
+
+    Its services are stopped and its keys are revoked. Its data is kept.
+
+    The command exits with 0 if the place is removed, even if it already was, and 2 after a refusal
+    or an error.
 
     Parameters
     ----------
     node
         The host or witness.
     gone
-        The machine is off for good: do not try to reach it.
+        Do not contact the machine, because it is permanently off.
     """
     async with operation(options, f"node remove {node}") as rollout:
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
@@ -146,15 +157,18 @@ async def replace_witness(
 ) -> int:
     """Move a witness to a new machine, under the same name and with new keys. Groups keep running.
 
+    The command exits with 0 if the witness runs on the new machine, and 2 after a refusal or an
+    error.
+
     Parameters
     ----------
     witness
-        Its name and the new machine's address, as witness=10.0.0.9.
+        The witness's name and the new machine's address, such as witness=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
-        the package.
+        The wheel, or folder of wheels, of the cluster's version. You do not need this with
+        containers, or with the deb or rpm package.
     gone
-        The old machine is off for good: do not try to reach it.
+        Do not contact the old machine, because it is permanently off.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "witness=10.0.0.9")
     async with operation(options, f"witness replace {name}", package) as rollout:
@@ -197,9 +211,12 @@ async def replace_witness(
 
 @framed
 async def set_voters(*places: str, options: Options = USUAL) -> int:
-    """Give the votes to these places. All are restarted twice, one at a time; groups keep running.
+    """Choose the places that vote.
 
-    If it is interrupted, run it again.
+    Holdfast restarts twice on every place, one place at a time, while the groups keep running. If
+    the command is interrupted, run it again.
+
+    The command exits with 0 if these places are the voters, and 2 after a refusal or an error.
 
     Parameters
     ----------

@@ -25,18 +25,19 @@ async def ack(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Pause the reminders of an incident that waits for a person. They resume by themselves.
+    """Pause the reminders of an incident that needs a person. They resume automatically.
 
-    Exit code 0: it is in the record; 1: no open incident fits; 2: no notifier answers.
+    The command exits with 0 if the acknowledgement is in the event log, 1 if no open incident
+    matches, and 2 if no notifier answers.
 
     Parameters
     ----------
     incident
         The incident's id or its beginning, or the name of a group that is down.
     lasts
-        How long: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+        The duration, such as 30m, 2h or 1d. The limit is 31 days.
     reason
-        Why; shown by `holdfast status` and on the record.
+        Why you do this. It is kept in the event log, and `holdfast status` shows it.
     json
         Print the outcome as JSON.
     """
@@ -62,12 +63,14 @@ async def ack(
 
 
 async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show the open troubles and their acknowledgements. Exit code 0, or 2: no notifier answers.
+    """Show the open problems and their acknowledgements.
+
+    The command exits with 0, or with 2 if no notifier answers.
 
     Parameters
     ----------
     json
-        Print them as JSON.
+        Print the result as JSON.
     """
     async with connected(which) as bus:
         troubles = (await notifier.open_troubles(bus, notifier.ANSWERED_WITHIN)).troubles
@@ -87,9 +90,10 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
 async def try_channel(
     channel: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Let each notifier send a test message to a channel, and show what the receiver answered.
+    """Send a test message to a channel from each notifier, and show the receiver's answers.
 
-    Exit code 0: it took the message from every notifier; 1: it did not; 2: no notifier answers.
+    The command exits with 0 if the receiver accepts every message, 1 if it does not, and 2 if no
+    notifier answers.
 
     Parameters
     ----------

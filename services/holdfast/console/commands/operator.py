@@ -27,16 +27,18 @@ ASK_WITHIN = 15.0
 @framed
 @with_reason("operator add")
 async def add(name: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
-    """Give a person a key of their own, under whose name all their requests are recorded.
+    """Give a person their own key, so that their requests are recorded under their name.
 
-    It makes a folder that is all they need, and tells every place. Nothing is restarted. For a name
-    that has a key already, it only tells the places again.
-    Exit code 0: every place knows the key; 1: the places that it names do not yet.
+    The command creates a folder with everything that the person needs, and tells every place about
+    the key. Nothing is restarted. If the name already has a key, the places are only told again.
+
+    The command exits with 0 if every place knows the key, 1 if it lists places that do not yet, and
+    2 after a refusal or an error.
 
     Parameters
     ----------
     name
-        Up to 32 letters, digits, `_` and `-`.
+        The person's name, of up to 32 letters, digits, `_` and `-`.
     """
     with distribution.opened(which) as folder:
         if name not in operators.read(folder.path).names():
@@ -63,19 +65,22 @@ def _cluster_file(folder: KeyFolder, which: Which) -> Path:
 @framed
 @with_reason("operator remove")
 async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER) -> int:
-    """Retire a person's key, or the shared one: it signs nothing new, and cannot enter the bus.
+    """Retire a person's key or the shared key, so that it can no longer sign or connect.
 
-    What it signed before still verifies. Nothing is restarted. The last operator cannot be removed.
-    Exit code 0: done on every place; 1: not yet, and it says what is left. It can be run again.
+    Earlier signatures stay valid, and nothing is restarted. The last operator cannot be removed.
+
+    The command exits with 0 if the key is retired on every place, and 2 after a refusal or an
+    error. It exits with 1 if work remains, which it lists. You can then run it again.
 
     Parameters
     ----------
     name
-        As in `holdfast operator list`. `shared` is the key of `holdfast init`; its copies on places
-        are deleted, and unsigned requests are refused from then on.
+        A name from `holdfast operator list`. `shared` is the key that `holdfast init` created.
+        Removing it deletes its copies on the places, and unsigned requests are refused from then
+        on.
     use
-        If the folder of `holdfast init` signs as NAME: the operator as whom it signs from now on.
-        Default: the only other one.
+        The operator whose name the folder of `holdfast init` uses from now on, if it has signed as
+        NAME so far. The default is the only other operator.
     """
     with distribution.opened(which) as folder:
         before = operators.read(folder.path)
@@ -106,8 +111,8 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     Parameters
     ----------
     json
-        Print them as JSON: unsigned_requests (whether they count), and operators with name, key,
-        user, state, added_at and retired_at of each.
+        Print the result as JSON: unsigned_requests (whether they are accepted), and operators with
+        name, key, user, state, added_at and retired_at of each.
     """
     listed = await _newest(which.find())
     console = Console()

@@ -101,17 +101,18 @@ class Selection:
     """The options that say what belongs to the service."""
 
     units: Annotated[tuple[str, ...], Parameter(name="--with", negative=())] = ()
-    """A further unit of the service, or one of its timers. May be given several times."""
+    """A further unit of the service, or one of its timers. You can repeat this flag."""
     kind: Sort | None = None
     """The kind of service, if the name matches several."""
     engine: Path | None = None
-    """The socket of the container engine: default docker's, else podman's."""
+    """The socket of the container engine. The default is Docker's, or else Podman's."""
     leave: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
-    """A path that does not move: each node has its own. May be given several times."""
+    """A path that does not move, so that each node has its own. You can repeat this flag."""
     local_data: bool = False
-    """Accept that data on a local disk does not move: each node has its own."""
+    """Accept that data on a local disk does not move, so that each node has its own."""
     any_host_name: bool = False
-    """The service finds its data under any host name, although files are named after this host."""
+    """Confirm that the service finds its data on any host, although files are named after this
+    one."""
 
     def left(self) -> list[str]:
         """The paths of --leave, absolute."""
@@ -124,19 +125,20 @@ class Moving:
     """The options for the data of the service."""
 
     move_data: bool = False
-    """Move its local data onto replicated volumes. A service is restarted; a guest is not."""
+    """Move the local data onto replicated volumes. This restarts a service, but not a guest."""
     data: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
-    """With --move-data: a data folder that is not found by itself. May be given several times."""
+    """A data folder that --move-data does not find automatically. You can repeat this flag."""
     size: str | None = None
-    """The size of the volume, such as 20GiB: default about twice that of the data."""
+    """The size of the volume, such as 20GiB. The default is about twice the size of the data."""
     volume_folder: Path = Path(COPIES)
     """The folder for each node's copy of the volume."""
     filesystem: Literal["ext4", "xfs"] = "ext4"
     """The file system of the volume."""
     max_downtime: Timeout = 600.0
-    """Give the last pass up after this time, and start the service on its original data."""
+    """If the final copy takes longer than this, start the service on its original data again."""
     newer: Side | None = None
-    """Only if the command asks, after a loss of power: the side that has a guest's last writes."""
+    """The side that has a guest's latest writes. Give this only if the command asks for it after a
+    loss of power."""
 
     def checked(self) -> MoveOptions | None:
         """None without --move-data. Raises HoldfastError."""
@@ -184,31 +186,34 @@ async def protect(
 ) -> int:
     """Take over a service or guest that runs on this host, and move its data if you ask.
 
-    It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
-    group. Only --move-data restarts a service, and nothing restarts a guest. If the command is
-    interrupted, run it again. For a protected guest, it copies the definition to the other nodes.
-    For a protected service, --data and --leave add paths. At the end each standby rehearses the
-    group; a failure is a part of the result, and does not change the exit code.
-    Exit code 0: it is protected; 1: refused, or data would be left behind; 2: an error.
+    The command finds the service's ports and data, checks the other nodes, and asks you to confirm.
+    Only --move-data restarts a service, and a guest is never restarted. Run the command again after
+    an interruption, to copy a guest's definition to the other nodes, or to add paths with --data or
+    --leave. At the end, each standby rehearses the group.
+
+    The command exits with 0 if the service is protected, even if a rehearsal fails. It exits with 1
+    if it refuses, you decline or data would be left behind, and 2 after an error.
 
     Parameters
     ----------
     service
-        A systemd service, a container, a Compose project by name, folder or file, or a domain.
+        A systemd service, a container, a libvirt guest, or a Compose project's name, folder or
+        file.
     address
-        A free address that moves with it, such as 10.0.0.10/24.
+        A free address that moves with the service, such as 10.0.0.10/24.
     group
-        The name of the group: default that of the service.
+        The name of the group. The default is the name of the service.
     nodes
-        The nodes that may run it, with commas: default all. This one comes first.
+        The nodes that may run the group, separated by commas. The default is all, with this one
+        first.
     dry_run
         Show the group, and change nothing.
     verbose
         Also show the group's keys, each configuration, and the steps of the rehearsal.
     reason
-        Why, for the record and for `config history`.
+        Why you do this. It is kept in the event log, and `config history` shows it.
     timeout
-        How long to wait for each step: seconds, or a duration such as 2m.
+        How long to wait for each step, such as 90s or 2m.
     """
     options = _options(group, nodes, address, moving.checked(), selection)
     require_terminal(unless=yes or dry_run)

@@ -50,14 +50,15 @@ class How:
     """What the new cluster is made from."""
 
     source: Annotated[str | None, Parameter(name="--from")] = None
-    """The surviving host whose configuration counts, as [USER@]ADDRESS: default this one."""
+    """The surviving host whose configuration is used, as [USER@]ADDRESS. The default is this
+    host."""
     package: Path | None = None
-    """The wheels for blank machines. Default: the package or release of this command."""
+    """The wheels for blank machines. The default is the package or release of this command."""
     fence: Fence = ()
     new_records: bool = False
-    """Make new records although a leader answers, because the old ones are lost."""
+    """Create new ownership records because the old ones are lost, even though a leader answers."""
     discard: tuple[str, ...] = ()
-    """A host whose rescue was a mistake: its copies do not count. May be repeated."""
+    """Ignore the copies of this host, whose rescue was a mistake. You can repeat this flag."""
 
 
 AS_FOUND = How()
@@ -67,17 +68,20 @@ AS_FOUND = How()
 async def rebuild(
     *places: str, how: How = AS_FOUND, yes: Yes = False, options: Options = USUAL
 ) -> int:
-    """Make a whole cluster again, with new keys, after a rescue or when the keys are lost.
+    """Rebuild the whole cluster with new keys, after a rescue or when the keys are lost.
 
-    It works over ssh, and installs blank machines. After a rescue, or without a majority, it makes
-    new records around the surviving data, and restarts the groups once. Otherwise they run on.
-    The keys go to --state, by default to a folder of the cluster's name in your home. It deletes no
-    data. If it is interrupted, run it again. Exit code 0: done; 1: declined; 2: refused or failed.
+    The command works over ssh, installs blank machines, and deletes no data. After a rescue or
+    without a majority, it creates new ownership records for the surviving data and restarts the
+    groups once. Otherwise the groups keep running. The keys are written to --state, by default a
+    folder named after the cluster in your home folder. If the command is interrupted, run it again.
+
+    The command exits with 0 if the cluster is rebuilt or does not need it, 1 if you decline, and 2
+    after a refusal or an error.
 
     Parameters
     ----------
     places
-        Places whose machine has a new address, as alpha=10.0.0.7.
+        Places whose machine has a new address, such as alpha=10.0.0.7.
     """
     addresses = dict(cluster_file.pair(one, "PLACE") for one in places)
     named = state_folder(options.state) if options.state or "HOLDFAST_HOME" in os.environ else None

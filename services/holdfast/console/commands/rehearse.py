@@ -34,26 +34,27 @@ async def rehearse(
     timeout: Timeout = 3600.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Start a group on a standby, without a network and on a throw-away view of its data.
+    """Start a group on a standby, without a network and on a temporary view of its data.
 
-    The group's checks run there, and then everything is removed. Production is not touched, and a
-    real failover ends the rehearsal. So does Ctrl-C.
+    The group's checks run there, and then everything is removed. Production is not touched. A real
+    failover or Ctrl-C ends the rehearsal.
 
-    Exit code 0: passed; 1: failed; 2: it cannot be rehearsed, or was interrupted.
+    The command exits with 0 if the rehearsal passes, 1 if it fails, and 2 if it is impossible,
+    times out or is interrupted by the cluster.
 
     Parameters
     ----------
     group
         The group to rehearse.
     on
-        The standby. Default: the first living one in the group's `nodes`.
+        The standby to use. The default is the first one in the group's `nodes` that is alive.
     run
         A shell command to run as root beside the group once its checks pass, such as a query. The
-        record keeps the command, but not its output.
+        event log keeps the command, but not its output.
     json
         Print the result as JSON.
     timeout
-        How long to wait for the result, and then cancel: seconds, or a duration such as 2m.
+        Cancel the rehearsal if it has no result after this time, such as 90s or 2m.
     """
     if run is not None:
         _check_command(run)

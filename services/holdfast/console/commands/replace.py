@@ -30,18 +30,20 @@ async def replace(
     yes: Yes = False,
     options: Options = USUAL,
 ) -> int:
-    """Give a place a blank machine, with new keys and fresh copies. Groups keep running.
+    """Move a place to a blank machine, with new keys and new copies. Groups keep running.
 
-    It needs a majority of the voters. On a place that is alive it renews only what is lost: a copy,
-    the bus's store, or the address. It deletes no data. If it is interrupted, run it again.
-    Exit code 0: the cluster is redundant again; 1: declined; 2: refused or failed.
+    The command needs a majority of the voters, and deletes no data. If the place is alive, only its
+    lost copy, bus store or address is replaced. If the command is interrupted, run it again.
+
+    The command exits with 0 if the cluster is redundant again, 1 if you decline, and 2 after a
+    refusal or an error.
 
     Parameters
     ----------
     place
-        The host or witness, as alpha; or with a new address, as alpha=10.0.0.7.
+        The host or witness, such as alpha. To give it a new address, write alpha=10.0.0.7.
     package
-        The wheels of the cluster's version. Default: the package or release of this command.
+        The wheels of the cluster's version. The default is the package or release of this command.
     """
     name, address = cluster_file.pair(place, "PLACE") if "=" in place else (place, "")
     async with begin(options, f"replace {name}", or_own(package)) as rollout:

@@ -17,19 +17,21 @@ from holdfast.errors import HoldfastError
 async def report(
     file: Path | None = None, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Write the record, the deciders' inputs, configuration, status, checks and logs to one file.
+    """Write one file with everything that a bug report needs.
 
-    Secrets are removed; names and addresses are not. Only you may read the file. It also works
-    while the cluster is down, and says what it could not get.
+    The file holds the event log, the deciders' inputs, the configuration, the status, checks and
+    logs. Secrets are removed, but names and addresses are not. Only you can read the file. The
+    command also works while the cluster is down, and lists what it could not collect.
 
-    Exit code 0: written; 1: written, but the leader or a place did not answer; 2: not written.
+    The command exits with 0 if the file is complete, 1 if it is written but the leader or a place
+    did not answer, and 2 if it is not written.
 
     Parameters
     ----------
     file
-        A new file: default holdfast-report-TIME.tar.gz in this folder.
+        A new file. The default is holdfast-report-TIME.tar.gz in the current folder.
     json
-        Print what is in it as JSON: file, cluster, made_at, version, events, events_changed, files,
+        Print a summary as JSON: file, cluster, made_at, version, events, events_changed, files,
         missing and complete.
     """
     file = file or Path(f"holdfast-report-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.gz")

@@ -42,10 +42,12 @@ async def rescue(
 ) -> int:
     """Run a group on this host, from its own copy, when the majority is lost or Holdfast is broken.
 
-    Run it as root. It needs neither the bus nor keys, and refuses while it sees a leader or the
-    service. The host leaves its cluster and keeps the group running, also after a reboot, until
-    `holdfast rebuild`. Exit code 0: the group runs; 1: declined, or it has not started yet;
-    2: refused.
+    Run the command as root. It needs neither the bus nor keys, and refuses if it finds a leader or
+    the service still answers. The host leaves its cluster and keeps the group running, even after a
+    reboot, until you run `holdfast rebuild`.
+
+    The command exits with 0 if the group runs, 1 if you decline or the group has not started yet,
+    and 2 after a refusal or an error.
 
     Parameters
     ----------
@@ -54,7 +56,7 @@ async def rescue(
     reason
         Why you do this. `holdfast rebuild` writes it to the event log.
     timeout
-        How long to wait for its start: seconds, or a duration such as 5m.
+        How long to wait for the group to start, such as 90s or 5m.
     """
     here = _host_of(group)
     if new := group not in _mark(here).running():

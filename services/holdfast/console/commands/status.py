@@ -45,11 +45,16 @@ async def status(
     watch: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: no decider answers.
+    """Show the state of the nodes and groups.
 
-    Healthy means that every group is served and could move, and that a failure would be notified.
-    Where a person is needed, the command to type is shown. Without a leader, root on a place gets
-    what that place knows: who is missing, how current its copies are, and what to do.
+    The cluster is healthy if every group that should run does so and could move, and no
+    notification channel is failing. If no channel is configured, the command only prints a note,
+    although nobody would be told of a failure. If you need to act, it shows what to type. Without a
+    leader, root on a place sees which machines are missing, how current the local copies are, and
+    what to do.
+
+    The command exits with 0 if the cluster is healthy, 1 if it is degraded, and 2 if no decider
+    answers.
 
     Parameters
     ----------

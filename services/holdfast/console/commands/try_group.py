@@ -28,15 +28,17 @@ async def try_(
 ) -> int:
     """Find out whether each node could run a group, without starting anything.
 
-    For a guest with `live_migration`, it also says whether a move to each would be live.
-    Exit code 0: each could; 1: one could not, and the table says why.
+    For a guest with `live_migration`, the command also says whether each move would be live.
+
+    The command exits with 0 if every node could run the group. Otherwise it says why, and exits
+    with 1.
 
     Parameters
     ----------
     group
         The group to try.
     on
-        Only on this node.
+        Check only this node.
     json
         Print the findings as JSON.
     """

@@ -41,29 +41,32 @@ async def unprotect(
     timeout: Timeout = 60.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Return a group's service to this host, with its present data, and remove the group.
+    """Return a group's service to this host with its current data, and remove the group.
 
-    It shows a plan, and asks you to confirm. Data on a volume is copied back while the service
-    runs, which is then stopped once; a guest is not stopped. No data is deleted. If the command is
-    interrupted, run it again.
-    Exit code 0: it is returned; 1: refused, or a node could not release it; 2: an error.
+    The command shows a plan and asks you to confirm. Data on a volume is copied back while the
+    service runs, and the service is then stopped once. A guest is not stopped. No data is deleted.
+    If the command is interrupted, run it again.
+
+    The command exits with 0 if the service is no longer protected. It exits with 1 if it refuses,
+    you decline or a node could not release the service, and 2 after an error.
 
     Parameters
     ----------
     group
         A group that `holdfast protect` has made.
     max_downtime
-        Give the last pass up after this time, and start the service on the volume again.
+        If the final copy takes longer than this, start the service on the volume again.
     image_folder
         The folder for the images of a guest whose disks are on volumes.
     newer
-        Only if the command asks, after a loss of power: the side that has a guest's last writes.
+        The side that has a guest's latest writes. Give this only if the command asks for it after a
+        loss of power.
     dry_run
         Show the plan, and change nothing.
     reason
-        Why, for the record and for `config history`.
+        Why you do this. It is kept in the event log, and `config history` shows it.
     timeout
-        How long to wait for each step: seconds, or a duration such as 2m.
+        How long to wait for each step, such as 90s or 2m.
     """
     _check(max_downtime, asks=not (yes or dry_run))
     console = plain()

@@ -30,12 +30,14 @@ async def up(
 ) -> int:
     """Run a whole cluster on this machine until Ctrl-C.
 
+    The command exits with 0 once the cluster has stopped, and 2 if the cluster cannot start.
+
     Parameters
     ----------
     config
-        The cluster file; its addresses must be of this machine, such as 127.0.10.1.
+        The cluster file. Its addresses must belong to this machine, such as 127.0.10.1.
     state
-        Folder for state, secrets and logs: default $HOLDFAST_HOME, else .holdfast.
+        The folder for state, secrets and logs. The default is $HOLDFAST_HOME, or else .holdfast.
     """
     console = Console(soft_wrap=True)
     cluster = LocalCluster(
@@ -65,10 +67,13 @@ async def up(
 async def down(*, state: State = None) -> int:
     """Stop the cluster that was started from a state folder, workloads included.
 
+    The command exits with 0 if the cluster is stopped, even if it already was, and 2 after an
+    error.
+
     Parameters
     ----------
     state
-        The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
+        The folder given to `holdfast up`. The default is $HOLDFAST_HOME, or else .holdfast.
     """
     folder = state_folder(state)
     if (folder / "places").is_dir() and not (folder / CLUSTER_FILE).exists():
@@ -84,14 +89,16 @@ async def down(*, state: State = None) -> int:
 
 @framed
 async def kill_host(name: str, /, *, state: State = None) -> int:
-    """Kill a host as a loss of power would: all of its processes at once.
+    """Kill all processes of a host at once, as a loss of power would.
+
+    The command exits with 0 if the host is off, even if it already was, and 2 after an error.
 
     Parameters
     ----------
     name
         The host or witness.
     state
-        The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
+        The folder given to `holdfast up`. The default is $HOLDFAST_HOME, or else .holdfast.
     """
     place = LocalCluster.of(state_folder(state)).place(name)
     was_on = await place.is_on()
@@ -102,14 +109,16 @@ async def kill_host(name: str, /, *, state: State = None) -> int:
 
 @framed
 async def start_host(name: str, /, *, state: State = None) -> int:
-    """Start a host that is off, as a new boot.
+    """Start a host that is off, as if it had booted.
+
+    The command exits with 0 if the host is on, even if it already was, and 2 after an error.
 
     Parameters
     ----------
     name
         The host or witness.
     state
-        The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
+        The folder given to `holdfast up`. The default is $HOLDFAST_HOME, or else .holdfast.
     """
     place = LocalCluster.of(state_folder(state)).place(name)
     if await place.is_on():

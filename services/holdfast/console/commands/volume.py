@@ -47,18 +47,20 @@ async def show(
     timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Show every copy of every volume, or of one. Exit code 0: all in sync; 1: not all.
+    """Show the copies of one volume, or of all volumes.
+
+    The command exits with 0 if all copies are in sync, and 1 if they are not.
 
     Parameters
     ----------
     volume
-        The volume to show: default all.
+        The volume to show. The default is all volumes.
     wait
-        First wait until they are in sync, for as long as a resync makes progress, and show it.
+        First wait until the copies are in sync, for as long as the resync makes progress.
     json
-        Print it as JSON.
+        Print the result as JSON.
     timeout
-        How long to wait for further progress: seconds, or a duration such as 2m.
+        How long to wait for further progress, such as 90s or 2m.
     """
     console = Console()
     async with connected(which) as bus:
@@ -85,25 +87,26 @@ async def create(
     timeout: Timeout = 60.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Create a volume that the cluster file defines, with its record and any missing files.
+    """Create a volume that the cluster file defines, including any missing files.
 
     A replicated volume whose copies are all blank is created automatically. Otherwise one copy
     supplies the content, and the others are synchronised with it. A copy whose file or device
-    already holds data does not start; `holdfast volume status` says so.
-    Exit code 0: the volume exists and a copy with its content is ready; 1: refused or not ready in
-    time.
+    already holds data does not start, which `holdfast volume status` reports.
+
+    The command exits with 0 if the volume exists and a copy with its content is ready, and 1 if the
+    request is refused or that copy is not ready in time.
 
     Parameters
     ----------
     volume
-        A name of `[volumes]`.
+        A name under `[volumes]`.
     content_of
-        The node whose file or device has the content: default the first member, or the one that has
-        it if the volume exists.
+        The node whose file or device has the content. The default is the first member or, if the
+        volume exists, a member that is in sync.
     overwrite
         Overwrite the other copies, even if they hold data. That data is lost.
     timeout
-        How long to wait until that copy is ready: seconds, or a duration such as 2m.
+        How long to wait until that copy is ready, such as 90s or 2m.
     """
     config = await _configured(which, volume)
     if content_of is not None:
@@ -132,10 +135,13 @@ async def members(
     timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Add a copy on a node that the cluster file names, or remove one. Exit code 1: refused.
+    """Add a copy on a node that the cluster file names, or remove a copy.
 
-    A copy does not start on a file or device that holds data, unless that was this volume's copy;
-    `holdfast volume status` says so.
+    A copy does not start on a file or device that holds data, unless that data is an earlier copy
+    of this volume. `holdfast volume status` reports this.
+
+    The command exits with 0 if the copy is added or removed, and 1 if the request is refused. With
+    --wait or on a terminal, it also exits with 1 if an added copy does not get in sync.
 
     Parameters
     ----------
@@ -148,10 +154,10 @@ async def members(
     overwrite
         Overwrite the added copy, even if it holds data. That data is lost.
     wait
-        Show the progress until an added copy is in sync, as on a terminal. Exit code 1: it is not.
-        Ctrl-C ends only the waiting.
+        Wait until an added copy is in sync, as on a terminal, and exit with 1 if it stalls.
+        Ctrl-C only stops the waiting.
     timeout
-        How long to wait for further progress: seconds, or a duration such as 2m.
+        How long to wait for further progress, such as 90s or 2m.
     """
     async with connected(which) as bus:
         drbd = any(one.pulse.driver == "drbd" for one in await statuses(bus, volume))
@@ -171,7 +177,10 @@ async def members(
 @framed
 @with_reason("volume resolve")
 async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTER) -> int:
-    """End a split brain of DRBD: one copy loses its writes since the split. Exit code 1: refused.
+    """End a DRBD split brain by discarding what one copy has written since the split.
+
+    The command exits with 0 if the split is resolved or there is none, and 1 if the request is
+    refused.
 
     Parameters
     ----------
@@ -200,18 +209,20 @@ async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTE
 async def resize(
     volume: str, /, *, timeout: Timeout = 120.0, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Grow a volume and its file system, while they are used.
+    """Grow a volume and its file system while they are in use.
 
-    A replicated volume grows by itself to the `size` that was applied; this command waits for that.
-    A DRBD volume grows to the size of its disks.
-    Exit code 0: it has that size; 1: refused, or not grown in time.
+    A replicated volume grows automatically to the `size` that was applied, and this command waits
+    for that. A DRBD volume grows to the size of its disks.
+
+    The command exits with 0 if the volume has that size, even if it already did, and 1 if the
+    request is refused or the volume has not grown in time.
 
     Parameters
     ----------
     volume
         The volume.
     timeout
-        How long to wait for the file system: seconds, or a duration such as 2m.
+        How long to wait for the file system, such as 90s or 2m.
     """
     console, changed = Console(soft_wrap=True), True
     async with connected(which) as bus:
@@ -234,9 +245,12 @@ async def resize(
 @framed
 @with_reason("volume fallback")
 async def fallback(volume: str, node: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
-    """Roll a copy back to its state before an unfinished resync. Exit code 1: refused.
+    """Roll a copy back to its state before an unfinished resync.
 
-    It is refused while the volume is served, because the primary resyncs that copy with newer data.
+    This is refused while the volume is served, because the primary then resyncs the copy with newer
+    data. It is also refused if the copy has no unfinished resync.
+
+    The command exits with 0 if the copy is rolled back, and 1 if the request is refused.
 
     Parameters
     ----------

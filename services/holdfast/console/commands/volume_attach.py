@@ -23,19 +23,21 @@ async def attach(
 ) -> int:
     """Attach a volume as a disk on the host where its group runs, and print its path.
 
-    It is a block device if the kernel has nbd (root, nbd-client), else a file (FUSE). Repeating
-    the command prints the same path.
-    Exit code 0: attached; 1: this host has neither, and only the URI is printed.
+    The disk is a block device if you are root and the host has the nbd driver and nbd-client.
+    Otherwise it is a file that FUSE provides. Repeating the command prints the same path.
+
+    The command exits with 0 if the volume is attached. If the host supports neither method, it
+    prints only the URI and exits with 1.
 
     Parameters
     ----------
     volume
         The volume.
     uri
-        Attach nothing; print the URI at which any NBD client on this host finds it.
+        Only print the URI at which an NBD client on this host can open the volume.
     at
-        The folder for the file and its bookkeeping: default /run/holdfast/volumes, or without root
-        $XDG_RUNTIME_DIR/holdfast/volumes.
+        The folder for the file and its state. The default is /run/holdfast/volumes for root, and
+        $XDG_RUNTIME_DIR/holdfast/volumes for other users.
     json
         Print the outcome as JSON: volume, how (device, file, uri), path and uri.
     """
@@ -61,14 +63,16 @@ async def attach(
 
 
 async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) -> int:
-    """Undo `attach`. Needs no cluster. Exit code 0: it is not attached any more; 2: it is in use.
+    """Remove the disk that `attach` has created. This works without a cluster.
+
+    The command exits with 0 if the volume is no longer attached, and 2 if the disk is in use.
 
     Parameters
     ----------
     volume
         The volume.
     at
-        As given to `attach`.
+        The folder that was given to `attach`.
     json
         Print the outcome as JSON: volume, how and path. The path is empty if nothing was attached.
     """

@@ -24,22 +24,24 @@ async def clients(
     reason: Reason = "",
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Make, revoke or list the certificates of NBD clients on other machines.
+    """Create, revoke or list the certificates of NBD clients on other machines.
 
-    A certificate opens the volumes that have `nbd@NAME` in `nbd_clients`, and nothing else. Nothing
-    is restarted. `remove` also ends the client's open connections.
-    Exit code 0: done on every place; 1: not on the places that it names. It can be run again.
+    A certificate only gives access to the volumes that have `nbd@NAME` in `nbd_clients`. Nothing is
+    restarted. `remove` also ends the client's open connections.
+
+    The command exits with 0 if every place has the change, and 1 if it lists places that do not.
+    You can then run it again.
 
     Parameters
     ----------
     action
         What to do.
     name
-        For `add` and `remove`: up to 32 letters, digits, `_` and `-`.
+        The client to add or remove. A name has up to 32 letters, digits, `_` and `-`.
     json
         Print the result as JSON. For `list` it has the key clients.
     reason
-        For `add` and `remove`: why you do this. It is kept in the event log.
+        Why you add or remove the client. It is kept in the event log.
     """
     if action == "list":
         found = nbd_clients.listed(distribution.find(which).path)

@@ -37,10 +37,12 @@ async def export(
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Write all volumes of a group as they are now into a tar archive, while it runs.
+    """Write the current content of a group's volumes to a tar archive while the group runs.
 
-    Run it as root on a node whose copies are in sync; it needs no key.
-    Exit code 0: it is complete; 2: it is not, and no file is left.
+    Run the command as root on a node whose copies are in sync. It needs no key.
+
+    The command exits with 0 if the archive is complete. Otherwise it exits with 2 and leaves no
+    file.
 
     Parameters
     ----------
@@ -49,8 +51,8 @@ async def export(
     file
         A new file, or `-` for standard output.
     where
-        Export nothing; print the node that suits best, which is a standby if one is in sync.
-        Exit code 0: it is this host; 1: it is another.
+        Only print the best node for an export, which is a standby if one is in sync. The command
+        exits with 0 if that node is this host, and 1 if it is another.
     json
         Print the result as JSON: node, and for an export also group, cut_at, file and size.
     """

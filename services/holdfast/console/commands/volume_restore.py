@@ -32,12 +32,14 @@ async def restore(
     timeout: Timeout = 120.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Replace the content of a group's volumes by a snapshot or an exported image.
+    """Replace the content of a group's volumes with a snapshot or an exported image.
 
-    It verifies the image, shows a plan, and asks you to confirm. It stops the group, and starts it
-    again afterwards. If the command is interrupted, run it again: nothing starts on the volumes
-    until then. Exit code 0: restored; 1: declined, or restored but the group did not start;
-    2: refused or failed.
+    The command verifies the image, shows a plan and asks you to confirm. It stops the group, and
+    starts it again afterwards. If the command is interrupted, nothing starts on the volumes until
+    you run it again. Repeating a finished restore discards what was written since.
+
+    The command exits with 0 if the volumes are restored, 1 if you decline or the restored group
+    does not start, and 2 after a refusal or an error.
 
     Parameters
     ----------
@@ -46,16 +48,17 @@ async def restore(
     snapshot
         The name of a snapshot of that group.
     file
-        A file of `holdfast volume export`, or a folder into which one was unpacked. Run the command
-        as root on a node that has a copy.
+        A file from `holdfast volume export`, or a folder into which one was unpacked. Run the
+        command as root on a node that has a copy.
     on
-        The node that writes, if several have that snapshot.
+        The node to restore from, if several have the snapshot.
     keep
-        First keep the present state as a snapshot of this name: default ask, or with --yes none.
+        First save the current content as a snapshot of this name. Without this flag the command
+        offers a snapshot, but with --yes it takes none.
     dry_run
         Verify the image and show the plan, and change nothing.
     timeout
-        How long to wait for the group's stop and start: seconds, or a duration such as 2m.
+        How long to wait for the group's stop and start, such as 90s or 2m.
     """
     _check(snapshot, file, keep, asks=not (yes or dry_run))
     console = plain()

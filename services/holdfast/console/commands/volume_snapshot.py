@@ -18,7 +18,7 @@ from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.wire.images import DeleteSnapshot, Snapshot
 
-app = App(name="snapshot", help="Keep the present state of a group's volumes on one node.")
+app = App(name="snapshot", help="Create, list and delete snapshots of a group's volumes.")
 
 
 @app.command
@@ -34,23 +34,25 @@ async def create(
     timeout: Timeout = snapshots.STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Copy all volumes of a group as they are now, while it runs.
+    """Take a snapshot of all volumes of a group while the group runs.
 
-    Ctrl-C ends only the waiting; `delete` cancels the snapshot.
-    Exit code 0: it is complete; 2: it was refused or has failed.
+    Ctrl-C only stops the waiting. Use `delete` to cancel the snapshot.
+
+    The command exits with 0 if the snapshot is complete, and 2 after a refusal or an error.
 
     Parameters
     ----------
     group
         The group, or one of its volumes.
     name
-        Letters, digits, `-` and `_`: default the time in UTC.
+        The snapshot's name, of letters, digits, `-` and `_`. The default is the time in UTC.
     on
-        The node that keeps it: default a standby whose copies are in sync, else the owner.
+        The node that keeps the snapshot. The default is a standby whose copies are in sync, or else
+        the group's owner.
     json
         Print the snapshot as JSON.
     timeout
-        How long to wait for further progress: seconds, or a duration such as 2m.
+        How long to wait for further progress, such as 90s or 2m.
     """
     if name is None:
         name = f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
@@ -73,12 +75,14 @@ async def create(
 
 @app.command(name="list")
 async def list_(group: str = "", /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show the snapshots of all nodes. Exit code 1: a node did not answer.
+    """Show the snapshots on all nodes.
+
+    The command exits with 0, or with 1 if a node does not answer.
 
     Parameters
     ----------
     group
-        A group, or one of its volumes: default all.
+        A group, or one of its volumes. The default is all groups.
     json
         Print JSON: `snapshots`, and in `silent` the nodes that did not answer.
     """
@@ -104,7 +108,10 @@ async def list_(group: str = "", /, *, json: bool = False, which: Which = DEFAUL
 async def delete(
     group: str, name: str, /, *, on: str | None = None, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Delete a snapshot, or cancel one that is being made. Exit code 1: it may still exist.
+    """Delete a snapshot, or cancel one that is being taken.
+
+    The command exits with 0 if the snapshot is deleted or did not exist, and 1 if it may still
+    exist.
 
     Parameters
     ----------
@@ -113,7 +120,7 @@ async def delete(
     name
         The snapshot.
     on
-        Its node, if several have one of that name.
+        The snapshot's node, if several nodes have one of that name.
     """
     console, target = Console(), which.find()
     async with connected(target) as bus:

@@ -34,22 +34,26 @@ async def verify(
     timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Compare the copies with the primary's in the background. Exit code 0: begun; 1: refused.
+    """Compare the copies of a volume with the primary's copy.
+
+    With --wait or on a terminal, the command exits with 0 if the copies are equal, 1 if they still
+    differ or the comparison was cut short, and 2 if it stalls. Otherwise the command only begins
+    the comparison, and 0 says nothing about the result. It exits with 1 if the request is refused.
 
     Parameters
     ----------
     volume
         The volume.
     node
-        The node of one copy: default all that are in sync.
+        The node whose copy is compared. The default is every copy that is in sync.
     repair
-        Overwrite what differs with what the primary has, unless a majority of the copies
-        contradicts it. `holdfast volume repair --undo` undoes that.
+        Overwrite differing blocks with the primary's content, unless a majority of the copies
+        contradicts the primary. `holdfast volume repair --undo` reverses this.
     wait
-        Show the progress and the result, as on a terminal. Exit code 1: the copies still differ, or
-        were not compared to the end. Ctrl-C ends only the waiting.
+        Wait for the result, as on a terminal, and exit with 1 if the copies may still differ.
+        Without this, a script only begins the work. Ctrl-C only stops the waiting.
     timeout
-        How long to wait for further progress: seconds, or a duration such as 2m.
+        How long to wait for further progress, such as 90s or 2m.
     """
     async with connected(which) as bus:
         primary = await serving(bus, volume)
@@ -75,24 +79,28 @@ async def repair(
     timeout: Timeout = STALLED_AFTER,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Make the copies equal where they differ. Exit code 0: begun; 1: refused.
+    """Make the copies of a volume equal where they differ.
 
-    What the copies held is saved on the primary first. Without `--from`, each block gets the
-    content of the majority of the copies; if a block has none, nothing is changed.
+    The previous content is first saved on the primary. Without `--from`, each block gets the
+    content that most copies have. If a block has no majority, nothing is changed.
+
+    With --wait or on a terminal, the command exits with 0 if the repair is complete, 1 if it fails,
+    and 2 if it stalls. Otherwise the command only begins the repair, and 0 says nothing about the
+    result. It exits with 1 if the request is refused.
 
     Parameters
     ----------
     volume
         The volume.
     source
-        The node whose copy is sound.
+        The node whose copy is correct.
     undo
         Give each copy back what it held before the last repair, except for blocks written since.
     wait
-        Show the progress and the result, as on a terminal. Exit code 1: it was refused, or not
-        completed. Ctrl-C ends only the waiting.
+        Wait for the result, as on a terminal, and exit with 1 if the work is not completed.
+        Without this, a script only begins the work. Ctrl-C only stops the waiting.
     timeout
-        How long to wait for further progress: seconds, or a duration such as 2m.
+        How long to wait for further progress, such as 90s or 2m.
     """
     if undo and source is not None:
         raise NotThere("an undo has no source", place="--from", cure="give `--from` or `--undo`")

@@ -31,15 +31,17 @@ app = App(name="web", help="Show where the web page is served, and sign in to it
 
 @app.default
 async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show where the web page is served. Exit code 0: somewhere; 1: nowhere.
+    """Show where the web page is served.
+
+    The command exits with 0 if at least one place serves the page, and 1 if none does.
 
     Parameters
     ----------
     sign_in
-        Print links that sign you in, with the right to act. Whoever opens one within ten minutes
-        is signed in under the name of your key.
+        Print links that sign you in, with the right to act. Whoever opens one within ten minutes is
+        signed in under the name of your key.
     json
-        Print a list of {place, url, problem}.
+        Print a JSON list with place, url and problem.
     """
     where = which.find()
     async with connected(where) as bus:
@@ -64,17 +66,17 @@ async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAU
 def user(name: str, /, *, act: bool = False, json: bool = False) -> int:
     """Print the table of the cluster file that lets a person sign in to the web page.
 
-    It asks for the password, or reads one line from standard input if that is no terminal. Add the
-    table to the cluster file, and run `holdfast config apply`.
+    The command asks for the password, or reads one line from standard input if that is not a
+    terminal. Add the table to the cluster file, and run `holdfast config apply`.
 
     Parameters
     ----------
     name
-        The name under which the person signs in, and appears in the record.
+        The name under which the person signs in, and appears in the event log.
     act
-        The person may also switch over, drain, begin or end maintenance, and acknowledge.
+        Also let the person switch over, drain, begin or end maintenance, and acknowledge incidents.
     json
-        Print it as JSON: name, password (the hash) and may.
+        Print the result as JSON: name, password (the hash) and may.
     """
     if not re.match(USER_NAME, name):
         cure = "use at most 64 letters, digits and `_.@-`"

@@ -19,21 +19,23 @@ async def whatif(
     timeout: Timeout = 120.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Predict the outcome of a failure or a request: decisions, rules, refusals and times.
+    """Predict what the cluster would decide after a failure or a request, and when and why.
 
-    It simulates the deciders from their current state, and changes nothing.
-    Exit code 0: every group would end up running; 1: not every one; 2: no answer.
+    The command simulates the deciders from their current state, and changes nothing.
+
+    The command exits with 0 if every group would end up running, 1 if one would not, and 2 if it
+    cannot make a prediction.
 
     Parameters
     ----------
     question
-        E.g. "node alpha lost", "node alpha silent", "network partition alpha", "witness W lost",
-        "machine M fails", "group G fails", "switchover G to beta", "stop G", "start G on alpha",
-        "drain alpha", "maintenance on group G", "maintenance off".
+        What to predict, such as "node alpha lost", "node alpha silent", "network partition alpha",
+        "witness W lost", "machine M fails", "group G fails", "switchover G to beta", "stop G",
+        "start G on alpha", "drain alpha", "maintenance on group G", "maintenance off".
     json
-        The answer as one line of JSON.
+        Print the answer as one line of JSON.
     timeout
-        How long the prediction may take: seconds, or a duration such as 2m.
+        How long the prediction may take, such as 90s or 2m.
     """
     console = Console()
     where = which.find()

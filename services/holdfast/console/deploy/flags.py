@@ -14,13 +14,13 @@ class Fencing:
     """The flags that say how hosts are proven off."""
 
     fence: tuple[str, ...] = ()
-    """A host's fence device, as alpha=fence_ipmilan,ip=10.0.9.1,secret_file=PATH; may be
-    repeated."""
+    """A host's fence device, such as alpha=fence_ipmilan,ip=10.0.9.1,secret_file=PATH. You can
+    repeat this flag."""
     watchdog: bool = False
     """Use /dev/watchdog of each host."""
     never_paused: bool = False
-    """Promise that nothing pauses, suspends or saves these hosts, which are virtual machines: only
-    then does a watchdog prove one off."""
+    """Promise that these hosts, which are virtual machines, are never paused, suspended or saved.
+    Only then can a watchdog prove that a host is off."""
 
 
 NO_FENCING = Fencing()
@@ -32,11 +32,11 @@ class Mailing:
     """The flags that say who is told of incidents."""
 
     mail: tuple[str, ...] = ()
-    """An address that gets mail about incidents; may be repeated."""
+    """An address that gets mail about incidents. You can repeat this flag."""
     mail_server: str | None = None
-    """The SMTP server, as HOST or HOST:PORT; default: that of each place, on localhost."""
+    """The SMTP server, as HOST or HOST:PORT. The default is localhost on each place."""
     mail_user: str | None = None
-    """The name to sign in with; write the password into channels.d/mail in the folder."""
+    """The user name for the SMTP server. Write the password into channels.d/mail in the folder."""
 
 
 NO_MAILING = Mailing()
@@ -50,14 +50,15 @@ class Layout:
     name: str = "holdfast"
     """The cluster's name."""
     node: tuple[str, ...] = ()
-    """A host, as alpha=10.0.0.1; may be repeated."""
+    """A host, such as alpha=10.0.0.1. You can repeat this flag."""
     witness: str | None = None
-    """The witness, as witness=10.0.0.3."""
+    """The witness, such as witness=10.0.0.3."""
     fencing: Fencing = NO_FENCING
     lease_only: bool = False
-    """Allow hosts without fence device and watchdog, at the risk of two owners."""
+    """Allow hosts with neither a fence device nor a watchdog, at the risk that a group runs
+    twice."""
     profile: Profile | None = None
-    """Timing profile: fast, standard (the default) or tolerant."""
+    """The timing profile. The default is standard."""
     mailing: Mailing = NO_MAILING
 
 
@@ -69,16 +70,16 @@ class Deployment:
     compose: str | None = None
     """Run the places in containers of this image, not under systemd."""
     ssh_user: str | None = None
-    """The user for `holdfast deploy` over ssh: root, or one with sudo."""
+    """The ssh user for `holdfast deploy`, who must be root or able to use sudo."""
     operator: tuple[str, ...] = ()
-    """A place on which root may give commands to the cluster; may be repeated."""
+    """A place on which root may give commands to the cluster. You can repeat this flag."""
     no_operator: bool = False
-    """Take the operator's key from all places, at the next `holdfast deploy`."""
+    """Remove the operator's key from all places at the next `holdfast deploy`."""
 
 
 NO_LAYOUT, AS_BEFORE = Layout(), Deployment()
 
 Fence = Annotated[
     tuple[str, ...],
-    Parameter(help="The fence device of a new machine, as for `init`; default: that of the old."),
+    Parameter(help="A new machine's fence device, as for `init`. The default is the old device."),
 ]

@@ -60,9 +60,10 @@ class Moving:
     """The flags of every command that restarts Holdfast's services."""
 
     move_if_needed: bool = False
-    """Switch groups over where a restart of Holdfast's services could stop them."""
+    """Switch groups over if a restart of Holdfast's services could stop them."""
     move: bool = False
-    """The same, and empty every host that is restarted over ssh, as in an upgrade."""
+    """Act as --move-if-needed, and also empty each host that is restarted over ssh, as in an
+    upgrade."""
 
     @property
     def may_move(self) -> bool:
@@ -79,9 +80,9 @@ class Options(Moving):
     """Of every command that changes places."""
 
     state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
-    """The folder of `holdfast init`: default $HOLDFAST_HOME."""
+    """The folder of `holdfast init`. The default is $HOLDFAST_HOME."""
     timeout: Timeout = 180.0
-    """How long to wait for a healthy cluster after each step: seconds, or a duration such as 5m."""
+    """How long to wait for a healthy cluster after each step, such as 90s or 5m."""
     reason: Reason = ""
     """Why you do this. It is kept in the event log."""
     dry_run: DryRun = False

@@ -35,7 +35,7 @@ class What:
     token: bool = False
     """Replace the route token, with which the nats-servers admit each other."""
     authority: bool = False
-    """Replace the certificate authority, and with it the keys of everybody."""
+    """Replace the certificate authority, and with it everybody's keys."""
     everything: Annotated[bool, Parameter(name="--all")] = False
     """Replace all keys, the route token and the authority."""
 
@@ -49,15 +49,15 @@ class How:
     """Only show the plan, or the progress of an unfinished rotation."""
     yes: Yes = False
     pause: Annotated[bool, Parameter(negative="--no-pause")] = True
-    """Stop when people's new folders are written, so that they can fetch them in time."""
+    """Pause once people's new folders are written, so that they can fetch them in time."""
     finish: bool = False
-    """Go on after that pause: the old folders stop working."""
+    """Continue after the pause. The old folders then stop working."""
     copied: bool = False
-    """Go on after you have copied to a place what the last run asked for."""
+    """Continue after you have copied the files that the last run asked for to their place."""
     move_if_needed: bool = False
-    """Switch groups over whose volume cannot take new certificates while it is in use."""
+    """Switch a group over if its volume cannot load new certificates while it is in use."""
     timeout: Timeout = 180.0
-    """How long to wait for the cluster at each step: seconds, or a duration such as 5m."""
+    """How long to wait for the cluster at each step, such as 90s or 5m."""
 
 
 NAMES_ONLY, USUAL = What(), How()
