@@ -21,8 +21,8 @@ async def confirm(
     Confirm only if you have switched the node off yourself, or have seen it without power. If it is
     still running, its groups will run twice. The confirmation is signed with your key.
 
-    The command exits with 0 if the confirmation is accepted or no longer needed. It exits with 1 if
-    the cluster refuses, or if the leader has changed and you must confirm again.
+    The command exits with 0 if the confirmation is accepted or the node is already proven off. It
+    exits with 1 if the cluster refuses, or if the leader has changed and you must confirm again.
 
     Parameters
     ----------
@@ -44,8 +44,8 @@ async def allow(node: str, /, *, boot: str | None = None, which: Which = DEFAULT
     This overrides `fence_limit`, ends the wait for a host that may be booting, and switches a host
     off even if its groups can run nowhere else. The request is signed with your key.
 
-    The command exits with 0 if fencing has begun or is no longer needed, and 1 if the cluster
-    refuses.
+    The command exits with 0 if fencing has begun or the node is already proven off, and 1 if the
+    cluster refuses.
 
     Parameters
     ----------
