@@ -15,8 +15,8 @@ from holdfast.console.commands.up import down as take_down
 from holdfast.console.sandbox import preflight
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
-from tests.integration.test_up import DEADLINE, cluster_file, session_members, until
-from tests.support.waiting import gone
+from tests.integration.test_up import DEADLINE, cluster_file, session_members
+from tests.support.waiting import gone, until
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +67,7 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     text = config.read_text().replace('["sleep", "600"]', f'["sh", "-c", "{script}"]')
     config.write_text(text)
     up = await holdfast("up", "-c", str(config), "-s", str(state))
-    await until(away.exists, "the workload runs")
+    await until(away.exists, within=DEADLINE, what="the workload runs")
     down = await holdfast("down", "-s", str(state))
     _, told = await down.communicate()
     assert down.returncode == 0, told
@@ -80,7 +80,7 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     assert away.stat().st_size == written
     assert not (state / "cluster.json").exists()
     again = await holdfast("up", "-c", str(config), "-s", str(state))
-    await until((state / "cluster.json").exists, "the next one starts")
+    await until((state / "cluster.json").exists, within=DEADLINE, what="the next one starts")
     down = await holdfast("down", "-s", str(state))
     _, told = await down.communicate()
     assert down.returncode == 0, told
@@ -91,7 +91,9 @@ async def test_down_also_stops_the_places_that_are_being_started(tmp_path: Path)
     cluster = LocalCluster(cluster_file(tmp_path), tmp_path / "state")
     starting = asyncio.create_task(cluster.start())
     try:
-        await until((cluster.state / "cluster.json").exists, "the start has begun")
+        await until(
+            (cluster.state / "cluster.json").exists, within=DEADLINE, what="the start has begun"
+        )
         assert await take_down(state=cluster.state) == 0
         await starting
         assert [name for name, place in cluster.places.items() if await place.is_on()] == []

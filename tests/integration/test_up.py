@@ -5,7 +5,8 @@ import contextlib
 import itertools
 import os
 import signal
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import nats
@@ -13,11 +14,11 @@ import pytest
 import pytest_asyncio
 from nats.aio.client import Client
 
-from holdfast.clock import monotonic
 from holdfast.console.provision.credentials import seed_file
 from holdfast.console.provision.permissions import grant, inbox, users
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
@@ -47,13 +48,6 @@ kind = "process"
 command = ["sleep", "600"]
 """)
     return path
-
-
-async def until(condition: Callable[[], bool], what: str, deadline: float = DEADLINE) -> None:
-    end = monotonic() + deadline
-    while not condition():
-        assert monotonic() < end, f"not within {deadline} s: {what}"
-        await asyncio.sleep(0.05)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -101,7 +95,9 @@ class Refusals:
 
     async def _taken(self) -> bool:
         # nats-py writes a flush's PING past what is still pending, so that goes out first.
-        await until(lambda: self.client.pending_data_size == 0, "everything is sent")
+        await until(
+            lambda: self.client.pending_data_size == 0, within=DEADLINE, what="everything is sent"
+        )
         await self.client.flush(5)
         refused = any("permissions violation" in error.lower() for error in self._errors)
         self._errors.clear()
@@ -185,12 +181,13 @@ async def test_a_stranger_is_not_let_in(cluster: LocalCluster) -> None:
 
 async def test_a_service_or_server_that_dies_is_started_again(cluster: LocalCluster) -> None:
     for service in ("monitor", "nats-server"):
-        await until(lambda: pid_of(cluster, "alpha", service) > 0, f"{service} runs")  # noqa: B023
+        await until(partial(pid_of, cluster, "alpha", service), within=DEADLINE, what=service)
         before = pid_of(cluster, "alpha", service)
         os.kill(before, signal.SIGKILL)
         await until(
             lambda: pid_of(cluster, "alpha", service) not in (0, before),  # noqa: B023
-            f"{service} runs again",
+            within=DEADLINE,
+            what=f"{service} runs again",
         )
         assert cluster.place("alpha").services()[service].starts >= 2
     await cluster.ready(DEADLINE)

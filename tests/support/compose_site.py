@@ -3,17 +3,15 @@
 import contextlib
 import subprocess
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from tests.support import machine
 from tests.support.containers import docker
+from tests.support.deployed_site import DeployedSite
 from tests.support.lab import Lab, unusable
 from tests.support.machine import Machine
-from tests.support.workstation import Workstation
 
 PLACES = (
     "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3 "
@@ -22,11 +20,15 @@ PLACES = (
 """The flags of `holdfast init` for the usual machines, which share a processor."""
 
 
-@dataclass
-class ComposeSite:
-    lab: Lab
-    desk: Workstation
-    machines: dict[str, Machine]
+class ComposeSite(DeployedSite[Machine]):
+    within = 240.0
+    lines_shown = 300
+
+    def __init__(self, folder: Path, lab: Lab, names: Sequence[str]) -> None:
+        super().__init__(
+            folder, [Machine(name, folder / name, lab) for name in names], lab.observer
+        )
+        self.lab = lab
 
     def images(self, name: str) -> dict[str, set[str]]:
         """By image, the Compose services that run from it on a machine."""
@@ -47,11 +49,6 @@ class ComposeSite:
         self.desk.active_on("alpha")
         self.desk.status()
 
-    def logs(self) -> str:
-        """The end of every container's log."""
-        script = "docker ps -a --format '{{.Names}}' | xargs -rtn1 docker logs --tail=25"
-        return "\n".join(one.shell(script) for one in self.machines.values() if one.on)
-
 
 def derived(image: str, tag: str) -> str:
     """Another image with the same software."""
@@ -70,17 +67,12 @@ def compose_site(
     saved = folder / "images.tar"
     docker("save", "--output", str(saved), *images, timeout=300)
     with Lab.make(names) as lab, contextlib.ExitStack() as stack:
-        machines = {name: Machine(name, folder / name, lab) for name in names}
-        site = ComposeSite(lab, Workstation(folder, lab.observer), machines)
-        for one in machines.values():
+        site = ComposeSite(folder, lab, names)
+        for one in site.places:
             stack.callback(one.kill)
             one.start()
             one.shell(site.desk.sshd)
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda one: one.load(saved), machines.values()))
-        saved.unlink()
-        try:
+        with site.in_use():
+            site.on_each(lambda one: one.load(saved), site.places)
+            saved.unlink()
             yield site
-        except Exception as error:
-            error.add_note(site.logs())
-            raise

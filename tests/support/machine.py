@@ -103,6 +103,11 @@ class Machine:
         """The end of what its engine said."""
         return (self.folder / "log").read_text()[-3000:]
 
+    def journal(self) -> str:
+        """The end of every container's log."""
+        script = "docker ps -a --format '{{.Names}}' | xargs -rtn1 docker logs --tail=25"
+        return self._run(*self._entered(script)).stdout if self.on else ""
+
     def docker(self, *arguments: str) -> str:
         """What a docker command says; fails if it does."""
         return self._said("docker", *arguments)

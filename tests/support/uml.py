@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
 import threading
@@ -102,26 +101,31 @@ def booted(folder: Path, commands: Sequence[str]) -> Iterator[Guest]:
 @contextlib.contextmanager
 def booted_by(folder: Path, text: str, *options: str, says: str = "console") -> Iterator[Guest]:
     """A guest whose first process is the shell script `text`; it is heard by the file `says`."""
-    program = shutil.which("linux.uml")
-    assert program is not None
     init = folder / "init"
     init.write_text(text)
     init.chmod(0o755)
-    argv = [program, *options, "root=/dev/root", "rootfstype=hostfs", "rootflags=/"]
-    argv += [f"init={init}", "quiet", "con=null", "con0=fd:0,fd:1", f"umid=holdfast-{os.getpid()}"]
-    file = folder / "console"
-    with file.open("wb") as console:
-        process = subprocess.Popen(
-            argv,
-            stdin=subprocess.DEVNULL,
-            stdout=console,
-            stderr=subprocess.STDOUT,
-            env={**os.environ, "TMPDIR": "/dev/shm", "HOME": str(folder)},
-            start_new_session=True,
-        )
     (folder / says).touch()
+    process = launch(init, folder / "console", *options, f"umid=holdfast-{os.getpid()}")
     guest = Guest(process, folder / says)
     try:
         yield guest
     finally:
         guest.end()
+
+
+def launch(
+    init: Path, console: Path, *options: str, processor: int | None = None
+) -> "subprocess.Popen[bytes]":
+    """Start a kernel whose first process is `init`. It keeps its own files beside `console`."""
+    argv = [] if processor is None else ["taskset", "--cpu-list", str(processor)]
+    argv += ["linux.uml", "root=/dev/root", "rootfstype=hostfs", "rootflags=/", f"init={init}"]
+    with console.open("wb") as file:
+        return subprocess.Popen(
+            [*argv, "quiet", "con=null", "con0=fd:0,fd:1", *options],
+            stdin=subprocess.DEVNULL,
+            stdout=file,
+            stderr=subprocess.STDOUT,
+            # Its memory is a file in TMPDIR: on a disk, it would be written out again and again.
+            env={**os.environ, "TMPDIR": "/dev/shm", "HOME": str(console.parent)},
+            start_new_session=True,
+        )

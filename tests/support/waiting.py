@@ -3,13 +3,15 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
+from time import monotonic, sleep
+from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # programs in guests use this module, too
     import pytest
 
 POLL = 0.01
 SLOWEST_POLL = 0.05
+T = TypeVar("T")
 
 
 def gone(pid: int) -> bool:
@@ -37,3 +39,20 @@ async def until(condition: Callable[[], bool], *, within: float = 60.0, what: st
         assert waited < within, f"not within {within} s: {what or condition}"
         # Some conditions read all of /proc, and some waits last for a lease.
         await asyncio.sleep(min(POLL + waited / 50, SLOWEST_POLL))
+
+
+def wait_for(
+    condition: Callable[[], T], what: str | Callable[[], str], within: float, *, every: float = 0.25
+) -> T:
+    """Block until `condition()` is true, and return its result; fail after `within` seconds.
+
+    A function as `what` is called only for the failure. Most conditions start a program, so they
+    are tried only `every` so many seconds.
+    """
+    deadline = monotonic() + within
+    while not (result := condition()):
+        assert monotonic() < deadline, (
+            f"not within {within:g} s: {what() if callable(what) else what}"
+        )
+        sleep(every)
+    return result

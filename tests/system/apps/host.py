@@ -16,7 +16,7 @@ import pytest
 
 from tests.support import lab
 from tests.system.apps import mirror
-from tests.system.lab.container_host import ContainerHost
+from tests.system.lab.container_host import ContainerHost, read_journal
 from tests.system.lab.machines import HERE_OCTET, LAN, OUT
 
 WITHIN = 300.0
@@ -43,8 +43,6 @@ class DebianHost(ContainerHost):
     loop_devices = 8
     routes = tunes = True
     sees_folder = False
-    board_works = True
-    """Whether its fence device answers."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         super().__init__(folder, namespace, name, octet)
@@ -192,6 +190,10 @@ class DebianHost(ContainerHost):
         """`apt-get install`, whose options may be among `packages`, such as `--reinstall`."""
         command = f"DEBIAN_FRONTEND=noninteractive apt-get install -y -q {shlex.join(packages)}"
         return self.run(command, within=INSTALL_WITHIN)
+
+    def journal(self) -> str:
+        with contextlib.nullcontext(self.files) if self.powered else self.disk_mounted() as root:
+            return read_journal(root)
 
     def _ssh(self, *options: str) -> list[str]:
         # The socket's path is relative: a whole one may be too long for a socket.

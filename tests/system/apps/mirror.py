@@ -2,13 +2,12 @@
 
 import contextlib
 import shutil
-import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 from tests.system.apps import software
-from tests.system.lab.machines import OBSERVER
+from tests.system.lab.machines import OBSERVER, http_server
 
 PORT = 3142
 PROXY = f"http://{OBSERVER}:{PORT}"
@@ -28,9 +27,5 @@ def proxy(base: Path) -> Iterator[None]:
                 with file.open("rb") as content:
                     shutil.copyfileobj(content, self.wfile)
 
-    with ThreadingHTTPServer((OBSERVER, PORT), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
+    with http_server(PORT, Handler):
+        yield

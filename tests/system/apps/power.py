@@ -1,37 +1,38 @@
-"""The hosts' fence device: a power switch on the network, for the agent `fence_year`."""
+"""The fence device of the lab's machines: a power switch on the network, and its agent."""
 
 import contextlib
-import threading
-from collections.abc import Iterator, Mapping
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections.abc import Callable, Iterator, Sequence
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 
-from tests.support.documents import ROOT
-from tests.system.apps.host import DebianHost
-from tests.system.lab.machines import OBSERVER
+from tests.support import lab
+from tests.system.lab.machines import Machine, http_server
 
-AGENT, PORT = ROOT / "tests/system/year/fence_year", 8000
+AGENT, PORT = Path(__file__).with_name("fence_year"), 8000
 
 
 @contextlib.contextmanager
-def switch(hosts: Mapping[str, DebianHost], switched_off: list[str]) -> Iterator[None]:
-    """`switched_off` collects the hosts that had power until the cluster took it."""
+def switch(
+    hosts: Sequence[Machine], on_fenced: Callable[[str], None] = lambda name: None
+) -> Iterator[None]:
+    """`on_fenced` gets the name of each host that had power until the cluster took it."""
+    plugs = {one.name: one for one in hosts}
 
     class Handler(BaseHTTPRequestHandler):
         def do_PUT(self) -> None:
             _, plug, action = self.path.split("/")
-            if not hosts[plug].board_works:
+            host = plugs[plug]
+            if not host.board_works:
                 return
-            if action == "off" and hosts[plug].powered:
-                switched_off.append(plug)
-                hosts[plug].cut_power()
+            if action == "off" and host.powered:
+                on_fenced(plug)
+                host.cut_power()
             with contextlib.suppress(OSError):  # the sender has lost its power
                 self.send_response_only(200)
                 self.end_headers()
-                self.wfile.write(b"ON" if hosts[plug].powered else b"OFF")
+                self.wfile.write(b"ON" if host.powered else b"OFF")
 
-    with ThreadingHTTPServer((OBSERVER, PORT), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
+    with contextlib.ExitStack() as stack:
+        with lab.inside(hosts[0].namespace):
+            stack.enter_context(http_server(PORT, Handler))
+        yield

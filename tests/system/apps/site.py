@@ -8,24 +8,18 @@ with opened(tmp_path) as site:
 
 import contextlib
 import shutil
-import signal
-import subprocess
-import threading
-import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
 from tests.support import lab
-from tests.support.workstation import Workstation
+from tests.support.deployed_site import DeployedSite
 from tests.system.apps import manual, mirror, power, software
-from tests.system.apps.host import WITHIN, DebianHost
+from tests.system.apps.host import DebianHost
 from tests.system.lab.machines import LAN, OBSERVER, machines
 
-T = TypeVar("T")
 _PROGRAMS = {
     "mmdebstrap": "mmdebstrap",
     "systemd-nspawn": "systemd-container",
@@ -40,30 +34,21 @@ OWN_VALUES = {
 """All in which this site's `holdfast init` differs from that of docs/packages.md."""
 
 
-class Site:
+class Site(DeployedSite[DebianHost]):
     """alpha has the operator's key, so `holdfast protect` runs there."""
 
     def __init__(self, folder: Path, places: list[DebianHost], wheels: Future[None]) -> None:
-        self.folder, self.places, self._wheels = folder, places, wheels
+        super().__init__(folder, places, places[0].namespace)
+        self._wheels = wheels
         self.alpha, self.beta, self.witness, *more = places
         self.hosts = [self.alpha, self.beta, *more]
-        self.desk = Workstation(folder, self.alpha.namespace)
-        """The operator's machine. Its commands reach the hosts' network."""
         self.switched_off: list[str] = []
         """The hosts that the cluster has fenced while they had power."""
         self._octets = iter(range(10, 200))
 
-    def __getitem__(self, name: str) -> DebianHost:
-        return {one.name: one for one in self.places}[name]
-
     def free_address(self) -> str:
         """Another unused address in the hosts' /24 network."""
         return f"10.9.{LAN}.{next(self._octets)}"
-
-    def on_each(self, work: Callable[[DebianHost], T], places: Iterable[DebianHost]) -> list[T]:
-        """Do `work` on these places at the same time."""
-        with ThreadPoolExecutor() as threads:
-            return list(threads.map(work, places))
 
     def deploy(self) -> str:
         """Follow docs/packages.md until the cluster is healthy."""
@@ -78,40 +63,6 @@ class Site:
             shutil.copy(power.AGENT, one.files / "usr/sbin")
         self._wheels.result()
         return self.desk.run(manual.command("packages.md", "holdfast init --name", OWN_VALUES))
-
-    def holdfast(self, arguments: str, *, code: int | None = 0) -> str:
-        """What the command says on the operator's machine. `code`: how it must end, or None."""
-        return self.desk.run(f"holdfast {arguments}", code=code)
-
-    def until(self, what: str, done: Callable[[], T], *, within: float = WITHIN) -> T:
-        """The first result of `done` that is true."""
-        deadline = time.monotonic() + within
-        while not (result := done()):
-            assert time.monotonic() < deadline, f"after {within:.0f} s still not: {what}"
-            time.sleep(0.25)
-        return result
-
-    def save_journals(self, folder: Path) -> None:
-        for one in self.places:
-            (folder / f"{one.name}.journal").write_text(_journal(one))
-
-    def logs(self, lines: int = 40) -> str:
-        """The status, and the end of each journal. The site's folder gets the whole journals."""
-        parts = [self.desk.run("timeout 30 holdfast status", code=None)]
-        events = self.desk.run("timeout 30 holdfast events --since all", code=None)
-        (self.folder / "events").write_text(events)
-        self.save_journals(self.folder)
-        for one in self.places:
-            journal = (self.folder / f"{one.name}.journal").read_text()
-            parts += [f"--- {one.name}", *(line[:300] for line in journal.splitlines()[-lines:])]
-        return "\n".join([*parts, f"--- journals, events and typed commands: {self.folder}"])
-
-
-def _journal(place: DebianHost) -> str:
-    with contextlib.nullcontext(place.files) if place.powered else place.disk_mounted() as root:
-        argv = ["journalctl", "--output=short-precise", "--directory", root / "var/log/journal"]
-        done = subprocess.run(argv, capture_output=True, errors="replace", timeout=WITHIN)
-    return done.stdout + done.stderr
 
 
 def _require_programs() -> None:
@@ -129,12 +80,9 @@ def opened(folder: Path, *more_hosts: str) -> Iterator[Site]:
     """
     _require_programs()
     with contextlib.ExitStack() as stack:
-        if threading.current_thread() is threading.main_thread():
-            # The hosts would outlive a process that `timeout` ends.
-            before = signal.signal(signal.SIGTERM, signal.default_int_handler)
-            stack.callback(signal.signal, signal.SIGTERM, before)
         builder = stack.enter_context(ThreadPoolExecutor())
         wheels = builder.submit(software.wheels, folder / "wheels")
+        base = software.base()
         places = stack.enter_context(
             machines(folder, "alpha", "beta", "witness", *more_hosts, kind=DebianHost)
         )
@@ -142,14 +90,9 @@ def opened(folder: Path, *more_hosts: str) -> Iterator[Site]:
             stack.callback(one.discard)
         stack.enter_context(lab.inside(places[0].namespace))
         site = Site(folder, places, wheels)
-        stack.enter_context(power.switch({one.name: one for one in site.hosts}, site.switched_off))
-        base = software.base()
+        stack.enter_context(power.switch(site.hosts, site.switched_off.append))
         stack.enter_context(mirror.proxy(base))
+        stack.enter_context(site.in_use())
         site.on_each(lambda one: one.new_disk(base), places)
         site.on_each(DebianHost.boot, places)
-        try:
-            yield site
-        except BaseException as error:
-            with contextlib.suppress(Exception):  # the first error is the one to report
-                error.add_note(site.logs())
-            raise
+        yield site

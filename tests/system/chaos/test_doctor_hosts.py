@@ -6,14 +6,14 @@ import os
 import shutil
 import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support import lab
 from tests.support.loop_device import loop_device
+from tests.support.waiting import wait_for
 from tests.support.workstation import Workstation
 
 pytestmark = pytest.mark.chaos
@@ -53,13 +53,6 @@ def require(**packages: str) -> None:
             pytest.skip(f"there is no {program} (Debian: {package})")
 
 
-def wait_for(done: Callable[[], object], what: str) -> None:
-    deadline = time.monotonic() + 60
-    while not done():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.05)
-
-
 class Site:
     def __init__(self, folder: Path, net: lab.Lab, stack: contextlib.ExitStack) -> None:
         self.folder, self.net, self.stack = folder, net, stack
@@ -84,7 +77,7 @@ class Site:
                 probe.settimeout(5)
                 return probe.connect_ex((self.net.address(place), 22)) == 0
 
-        wait_for(listens, f"sshd on {place}")
+        wait_for(listens, f"sshd on {place}", 60)
 
     def start(self, *argv: str | Path) -> None:
         process = self.stack.enter_context(subprocess.Popen(argv, stdin=subprocess.DEVNULL))
@@ -105,7 +98,7 @@ class Site:
             slow = ("nbdkit", "-s", "--filter=delay", "file", image, f"delay-write={write_delay}")
             image = fuse / "disk"
             self.start("nbdfuse", image, "--command", *slow)
-            wait_for(image.exists, "nbdfuse")
+            wait_for(image.exists, "nbdfuse", 60)
             self.stack.callback(lab.run, "umount", "--lazy", str(fuse))
         device = self.stack.enter_context(loop_device(image))
         lab.run("mount", str(device), str(self.folder / place))

@@ -1,8 +1,6 @@
 """docs/examples/compose on three machines, one of which loses power under the database."""
 
 import subprocess
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -15,7 +13,6 @@ from tests.system.apps.manual import command
 
 EXAMPLE = ROOT / "docs/examples/compose/cluster.toml"
 ADDRESS, PASSWORD = "10.77.0.10", "only-for-this-test"
-WITHIN = 240.0
 PROJECT = f"""
 services:
   database:
@@ -57,13 +54,6 @@ class Client:
         return said.strip() if process.returncode == 0 else None
 
 
-def until(condition: Callable[[], object], what: Callable[[], str]) -> None:
-    deadline = time.monotonic() + WITHIN
-    while not condition():
-        assert time.monotonic() < deadline, what()
-        time.sleep(0.3)
-
-
 def deploy_example(site: ComposeSite, image: str) -> Client:
     """As the manual says; on return the database has a table with one row."""
     cluster = EXAMPLE.read_text().replace("10.0.0.", "10.77.0.").replace("16GiB", "256MiB")
@@ -91,7 +81,7 @@ def crash(site: ComposeSite, service: str) -> None:
     pid = ("inspect", "--format", "{{.State.Pid}}", alpha.compose("ps", "-q", service).strip())
     killed = alpha.docker(*pid)
     alpha.shell(f"kill -KILL {killed}")
-    until(lambda: alpha.docker(*pid) not in ("0\n", killed), site.logs)
+    site.until("the service restarts", lambda: alpha.docker(*pid) not in ("0\n", killed))
 
 
 def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
@@ -140,7 +130,7 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
         site.desk.run("holdfast deploy")
         protect = f"holdfast protect shop --move-data --address {ADDRESS}/24 --yes"
         own = Client(witness.namespace, PASSWORD, site.lab.address("alpha"))
-        until(lambda: own.ask("select 1") == "1", site.logs)
+        site.until("the database answers", lambda: own.ask("select 1") == "1")
         assert own.ask("create table t (n int); insert into t values (1)") == ""
         site.desk.run(f"ssh root@{site.lab.address('alpha')} {protect}")
         site.desk.status()
@@ -151,14 +141,14 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
         beta.shell(f"docker tag {newer} postgres:16; cd /srv/shop; docker-compose up --no-start")
         assert differs in site.desk.run("holdfast doctor", code=None)
         alpha.kill()
-        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
 
         assert client.ask("insert into t values (3)") == ""
         alpha.start()
         alpha.shell(site.desk.sshd)
         site.desk.status()
         site.desk.run(f"ssh root@{site.lab.address('alpha')} holdfast unprotect shop --yes")
-        until(lambda: own.ask("select count(*) from t") == "3", site.logs)
+        site.until("the table has every row", lambda: own.ask("select count(*) from t") == "3")
         assert not site.desk.status()["groups"]
         assert "nbd" not in alpha.shell("findmnt") + beta.shell("findmnt")
 
@@ -171,13 +161,13 @@ def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
 
         alpha.compose("stop")
         assert not alpha.runs("shop-database"), "stopped in order, with all the rest"
-        until(lambda: client.ask("select count(*) from t") == "1", site.logs)
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "1")
         alpha.compose("up", "--detach")
         site.desk.status()
         assert client.ask("insert into t values (2)") == ""
 
         beta.kill()
-        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
         assert alpha.runs("shop-database")
         beta.start()
         site.desk.status()
@@ -188,7 +178,7 @@ def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: P
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         beta, desk, client = site.machines["beta"], site.desk, deploy_example(site, image)
         beta.kill()
-        until(lambda: client.ask("insert into t values (2)") == "", site.logs)
+        site.until("a write succeeds", lambda: client.ask("insert into t values (2)") == "")
         rows = client.ask("select count(*) from t")
         desk.run("holdfast stop shop")
         beta.start()
@@ -226,9 +216,9 @@ def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Pat
         witness.kill()
         alpha.kill()
         site.desk.run(command("containers.md", "ssh root@10.0.0.2 holdfast rescue", values))
-        until(lambda: client.ask("insert into t values (2)") == "", site.logs)
+        site.until("a write succeeds", lambda: client.ask("insert into t values (2)") == "")
         restart(beta)
-        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
 
         restart(alpha, blank=True)
         restart(witness, blank=True)
@@ -237,4 +227,4 @@ def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Pat
         restart(beta, blank=True)
         site.desk.run(command("containers.md", "holdfast replace") + " --yes")
         site.desk.run("holdfast switchover shop --to beta")
-        until(lambda: outside.ask("select count(*) from t") == "3", site.logs)
+        site.until("the table has every row", lambda: outside.ask("select count(*) from t") == "3")

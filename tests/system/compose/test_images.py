@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.compose_site import compose_site
-from tests.system.compose.test_hosts import deploy_example, until
+from tests.system.compose.test_hosts import deploy_example
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 HOLDFAST = "/usr/local/bin/holdfast"
@@ -26,9 +26,11 @@ def test_a_standby_without_a_key_exports_through_a_pipe(image, tmp_path):
 
         assert client.ask("drop table t") == ""
         alpha.shell(f"{HOLDFAST} volume restore shop --from {file} --yes")
-        until(lambda: client.ask("select count(*) from t") == "1", site.logs)
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "1")
 
         said = beta.shell(f"{piped('head -c 1 > /dev/null')} || echo code $?")
         assert "code 124" not in said
         assert "code" in said
-        until(lambda: "console" not in beta.docker("ps", "--format", "{{.Names}}"), site.logs)
+        site.until(
+            "the console ends", lambda: "console" not in beta.docker("ps", "--format", "{{.Names}}")
+        )

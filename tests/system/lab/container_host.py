@@ -40,6 +40,8 @@ _BLOCKS = Path("/sys/devices/virtual/block")
 class ContainerHost(SystemContainer):
     """Use `new_disk` before the first boot, and `discard` at the end."""
 
+    powered = False
+    """Stays true during a reboot."""
     loop_devices = 1
     routes = False
     """Whether the host may change its network's settings, as Docker does for its bridge."""
@@ -53,7 +55,6 @@ class ContainerHost(SystemContainer):
         """Its files, also while it is off."""
         self.read_only: dict[Path, Path] = {}
         """Folders of this machine, by where they appear in it."""
-        self.powered = False
         self.boots = 0
         self._loops: list[int] = []
         self._mounts: int | None = None
@@ -152,6 +153,10 @@ class ContainerHost(SystemContainer):
             self._end()
             self.powered = False
 
+    def journal(self) -> str:
+        """Of all boots from the present disk."""
+        return read_journal(self.root)
+
     def has_processes(self, unit: str) -> bool:
         """Whether a unit has any, as the kernel sees it from outside."""
         name, template, _ = unit.partition("@")
@@ -210,6 +215,12 @@ class ContainerHost(SystemContainer):
                         fcntl.ioctl(device, _LOOP_CLR_FD)
             assert time.monotonic() < deadline, f"loop{number} of {self.name} stays in use"
             time.sleep(0.02)
+
+
+def read_journal(root: Path) -> str:
+    argv = ["journalctl", "--output=short-precise", "--directory", root / "var/log/journal"]
+    done = subprocess.run(argv, capture_output=True, errors="replace", timeout=300)
+    return done.stdout + done.stderr
 
 
 def _add_loop() -> int:

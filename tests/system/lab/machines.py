@@ -11,13 +11,15 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 
 from tests.support import lab
-from tests.support.uml import MODULES, Guest
+from tests.support.uml import MODULES, Guest, launch
 from tests.system.lab.agent import PORT
 
 HERE = Path(__file__).parent
@@ -46,6 +48,9 @@ def need(*tools: str) -> None:
 class Machine:
     """One of them: off, until it is booted. Set `memory`, `disk` (bytes) and `systemd` before."""
 
+    board_works = True
+    """Whether its fence device answers."""
+
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         self.name, self.octet = name, octet
         self.memory, self.disk, self.systemd = MEMORY, DISK, False
@@ -53,6 +58,10 @@ class Machine:
         self._disk = folder / f"{name}.img"
         self._guest: Guest | None = None
         self._process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def powered(self) -> bool:
+        return self._guest is not None
 
     def address(self, network: int = LAN) -> str:
         """Of this machine."""
@@ -69,28 +78,16 @@ class Machine:
         given["PATH"] = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # what `need` found, it finds
         given["environment"] = sys.prefix
         given["first"] = "systemd_init.py" if self.systemd else "agent.py"
-        argv = ["linux.uml", f"mem={self.memory >> 20}M"]
-        argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "ro"]
-        argv += [f"init={HERE / 'boot'}", "quiet", "con=null", "con0=fd:0,fd:1"]
-        argv += [f"umid={self.name}", f"ubda={self._disk}"]
+        argv = [f"mem={self.memory >> 20}M", "ro", f"umid={self.name}", f"ubda={self._disk}"]
         # With hardware addresses of their own: a machine that boots again is found at once.
         wires = [(net, f"fe:fd:0:0:{net}:{self.octet}") for net in NETWORKS]
         argv += [f"eth{net}=tuntap,{self._tap(net)},{address}" for net, address in wires]
         argv += [f"lab.{key}={value}" for key, value in given.items()]
-        # Its memory is a file in TMPDIR: on a disk, all of it would be written out again and again.
-        home = {"TMPDIR": "/dev/shm", "HOME": str(self._folder)}
         # The kernel and its processes take turns, which is twice as fast on one processor.
         processors = sorted(os.sched_getaffinity(0))
-        argv[:0] = ["taskset", "--cpu-list", str(processors[self.octet % len(processors)])]
-        with lab.inside(self.namespace), console.open("wb") as file:
-            self._process = subprocess.Popen(
-                argv,
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=subprocess.STDOUT,
-                env={**os.environ, **home},
-                start_new_session=True,
-            )
+        processor = processors[self.octet % len(processors)]
+        with lab.inside(self.namespace):
+            self._process = launch(HERE / "boot", console, *argv, processor=processor)
         self._guest = Guest(self._process, console)
         self._guest.seen("ready", within=BOOTS_WITHIN)
 
@@ -117,8 +114,8 @@ class Machine:
 
     def cut_power(self) -> None:
         """Off, at once, in the middle of everything."""
-        if self._guest is not None:
-            self._guest.end()
+        if guest := self._guest:  # the power switch calls this from other threads
+            guest.end()
             self._guest = None
 
     def panic(self) -> None:
@@ -197,3 +194,14 @@ def machines(folder: Path, *names: str, kind: type[Machine] = Machine) -> Iterat
         for one in made:
             one.cut_power()
         lab.run("ip", "netns", "del", namespace)
+
+
+@contextlib.contextmanager
+def http_server(port: int, handler: type[BaseHTTPRequestHandler]) -> Iterator[None]:
+    """A server that the machines reach at OBSERVER. The calling thread must be in their network."""
+    with ThreadingHTTPServer((OBSERVER, port), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield
+        finally:
+            server.shutdown()

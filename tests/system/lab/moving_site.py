@@ -13,6 +13,7 @@ from pathlib import Path
 
 from tests.support import lab
 from tests.support.debian import POSTGRESQL
+from tests.support.waiting import wait_for
 from tests.system.lab.cluster import BIN
 from tests.system.lab.container_host import ContainerHost
 from tests.system.lab.installed import INSTALL, InstalledCluster
@@ -112,10 +113,7 @@ class Site:
         return said
 
     def until(self, what: str, done: Callable[[], object]) -> None:
-        deadline = time.monotonic() + WITHIN
-        while not done():
-            assert time.monotonic() < deadline, f"not: {what}\n{self.cluster.logs()}"
-            time.sleep(0.2)
+        wait_for(done, lambda: f"{what}\n{self.cluster.logs()}", WITHIN)
 
     def writes_on(self, host: str) -> None:
         """Wait for a new acknowledged write there, and check all earlier ones."""

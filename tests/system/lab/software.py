@@ -1,36 +1,29 @@
-"""Folders of wheels, of this source and of the released version.
+"""Folders of wheels, of this source and of the released version."""
 
-HOLDFAST_LAB_SOFTWARE may name a folder that keeps them from one run to the next.
-"""
-
-import os
 import shutil
-import subprocess
 import zipfile
 from pathlib import Path
 
 from holdfast.console.deploy import machine
 from holdfast.console.deploy.bundle import read_package
-from tests.support.documents import ROOT
+from tests.support.cache import run
+from tests.support.wheels import PINNED, PYTHON, of_checkout, of_commit
 
 RELEASED = "892590f"
-PYTHON = "/usr/bin/python3"
-"""The one that the machines have."""
 
 
 class Software:
     def __init__(self, temporary: Path) -> None:
-        self.folder = Path(os.environ.get("HOLDFAST_LAB_SOFTWARE", temporary / "software"))
+        self.folder = temporary / "software"
         self.releases = self.folder / "opt" / machine.RELEASES.name
         self.releases.mkdir(parents=True, exist_ok=True)
 
     def present(self) -> Path:
-        return self._wheels("present", f"{ROOT}[host]")
+        wheels = self.folder / "present"
+        return wheels if any(wheels.glob("holdfast-*")) else of_checkout(wheels, *PINNED, ".[host]")
 
     def released(self, commit: str = RELEASED) -> Path:
-        source = self.folder / "source.tar"
-        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, commit)
-        return self._wheels("released" if commit == RELEASED else commit, str(source))
+        return of_commit(commit)
 
     def next(self) -> Path:
         """Another build of this source."""
@@ -49,19 +42,6 @@ class Software:
             script = """mount --bind "$1" /opt; "$2" -m venv "$3"
                 "$3/bin/pip" install -q --no-index --no-deps "$4"/*.whl; touch "$3/complete" """
             given = (self.releases.parent, PYTHON, machine.RELEASES / host.name, wheels)
-            _run("unshare", "--mount", "sh", "-ec", script, "sh", *given)
-            _run("cp", "-al", host, witness)
+            run("unshare", "--mount", "sh", "-ec", script, "sh", *given)
+            run("cp", "-al", host, witness)
         return wheels
-
-    def _wheels(self, name: str, source: str) -> Path:
-        wheels, builder = self.folder / name, self.folder / "builder"
-        if not builder.exists():
-            _run(PYTHON, "-m", "venv", builder)
-        if not any(wheels.glob("holdfast-*")):
-            pinned = ("--constraint", ROOT / "constraints.txt")
-            _run(builder / "bin/pip", "wheel", "-q", *pinned, "--wheel-dir", wheels, source)
-        return wheels
-
-
-def _run(*argv: str | Path) -> None:
-    subprocess.run(argv, check=True, timeout=600)

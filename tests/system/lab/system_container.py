@@ -4,6 +4,7 @@ It is several times faster than one with a kernel of its own, but has no devices
 A ContainerHost has both.
 """
 
+import contextlib
 import os
 import resource
 import subprocess
@@ -42,6 +43,12 @@ class SystemContainer(Machine):
         """Wait until the machine takes commands."""
         assert self._guest is not None
         self._guest.seen("ready", within=BOOTS_WITHIN)
+
+    def journal(self) -> str:
+        """The end of what Holdfast's units have logged. It is lost with the power."""
+        with contextlib.suppress(OSError, ValueError):
+            return self.does("journalctl --unit 'holdfast*' --lines 400", within=15)[1]
+        return ""
 
     def _start(self, script: str, *arguments: str | Path) -> None:
         own = f"{self.namespace}-{self.name}"

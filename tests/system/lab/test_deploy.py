@@ -2,7 +2,6 @@
 
 import contextlib
 import re
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -10,8 +9,8 @@ from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.machine import NEEDRESTART, RELEASES, UNITS
 from holdfast.ledger.client import LedgerClient
 from tests.support import lab
+from tests.support.deployed_site import DeployedSite
 from tests.support.documents import DOCS, blocks
-from tests.support.workstation import Workstation
 from tests.system.lab.machines import machines, need
 from tests.system.lab.software import Software
 from tests.system.lab.system_container import SystemContainer
@@ -61,25 +60,18 @@ def software(tmp_path_factory):
 def site(folder, software, *names):
     """The operator's workstation, and machines that it can log in to."""
     with machines(folder, *names, kind=SystemContainer) as made:
-        desk = Workstation(folder, made[0].namespace)
+        opened = DeployedSite(folder, made, made[0].namespace)
 
         def boot(one):
             one.boot()
             one.run(f"mkdir {RELEASES} && mount --bind {software.releases} {RELEASES}")
             # Only what its role needs, or some would be pruned. As a host, gamma runs pip itself.
             unneeded = "*[!t]" if one.name in (*PLACES[:2], "delta") else "*-host"
-            one.run(f"rm {RELEASES}/{unneeded}/complete && {desk.sshd}")
+            one.run(f"rm {RELEASES}/{unneeded}/complete && {opened.desk.sshd}")
 
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(boot, made))
-        try:
-            yield desk, *made
-        except BaseException:
-            for one in made:
-                with contextlib.suppress(OSError):
-                    journal = one.does("journalctl --unit 'holdfast*' --lines 400", within=15)[1]
-                    (folder / f"{one.name}.journal").write_text(journal)
-            raise
+        with opened.in_use():
+            opened.on_each(boot, made)
+            yield opened.desk, *made
 
 
 def runs_from(machine, wheels):

@@ -4,7 +4,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 
 import pytest
 
@@ -12,16 +11,11 @@ from holdfast.ledger.neighbour import LOOPS, NAME
 from holdfast.local import proctable
 from holdfast.workloads.processes import alive
 from tests.support.ledgers import ledger
+from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab
-
-
-def soon(condition) -> None:
-    """Well before the loops end by themselves."""
-    deadline = time.monotonic() + 25
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+SOON = 25
+"""Seconds. Well before the loops end by themselves."""
 
 
 @pytest.mark.parametrize("number", [None, signal.SIGINT, signal.SIGKILL])
@@ -35,10 +29,10 @@ def test_the_loops_end_with_the_neighbour(tmp_path, number) -> None:
                 table = proctable.table().values()
                 return [s.process for s in table if (s.parent, s.name) == (neighbour.pid, NAME)]
 
-            soon(lambda: len(loops()) == LOOPS)
+            wait_for(lambda: len(loops()) == LOOPS, "the loops run", SOON, every=0.05)
             begun = loops()
             if number is not None:
                 neighbour.send_signal(number)
-        soon(lambda: not any(map(alive, begun)))
+        wait_for(lambda: not any(map(alive, begun)), "the loops end", SOON)
         if number != signal.SIGKILL:
             assert os.sched_getaffinity(pid) == os.sched_getaffinity(0)

@@ -2,10 +2,10 @@
 
 import contextlib
 import json
-import time
 
 import pytest
 
+from tests.support.waiting import wait_for
 from tests.system.lab.cluster import BIN, KEPT, Cluster
 from tests.system.lab.light import without_a_kernel
 from tests.system.lab.machines import HERE_OCTET, LAN, machines, need
@@ -71,10 +71,7 @@ class Site:
         return said
 
     def until(self, host, command):
-        deadline = time.monotonic() + 90
-        while host.does(command)[0]:
-            assert time.monotonic() < deadline, f"{command}\n{self.cluster.logs()}"
-            time.sleep(0.3)
+        wait_for(lambda: not host.does(command)[0], lambda: f"{command}\n{self.cluster.logs()}", 90)
 
     def release(self, group):
         """Of a group that runs on alpha."""

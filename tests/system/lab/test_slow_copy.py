@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,7 +14,7 @@ from holdfast.config.model import Thresholds
 from tests.support.loop_device import loop_device
 from tests.support.mounting import need_mounts
 from tests.support.volume_agents import SIZE, WITHIN, hosts
-from tests.support.waiting import until
+from tests.support.waiting import until, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(240)]
 
@@ -27,10 +26,7 @@ def slow_disk(folder: Path) -> Iterator[Path]:
     server = ["nbdkit", "-s", "--filter=delay", "memory", str(SIZE), "delay-write=200ms"]
     with subprocess.Popen(["nbdfuse", "-P", ready, file, "--command", *server]) as fuse:
         try:
-            deadline = monotonic() + WITHIN
-            while not ready.exists():
-                assert monotonic() < deadline
-                time.sleep(0.05)
+            wait_for(ready.exists, f"{ready} appears", WITHIN)
             with loop_device(file) as device:
                 yield device
         finally:

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,6 +11,7 @@ import pytest
 from holdfast.kinds.filesystem.section import FilesystemResource
 from tests.support.data_path import DataPath, running
 from tests.support.mounting import Mounted, cleared, need_mounts
+from tests.support.waiting import wait_for
 from tests.system.volumes.tools import need, run
 
 pytestmark = pytest.mark.postgres
@@ -26,10 +26,7 @@ def logged(path: DataPath, folder: Path) -> Iterator[tuple[Path, Path]]:
     command = ["nbdkit", "--foreground", "--unix", str(socket), "--filter=log", "nbd", path.uri]
     with subprocess.Popen([*command, f"logfile={log}"]) as process:
         try:
-            deadline = time.monotonic() + WITHIN
-            while not socket.exists():
-                assert time.monotonic() < deadline
-                time.sleep(0.05)
+            wait_for(socket.exists, f"{socket} appears", WITHIN)
             yield socket, log
         finally:
             process.terminate()

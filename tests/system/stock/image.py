@@ -5,8 +5,8 @@ import sys
 import tomllib
 from pathlib import Path
 
+from tests.support.cache import cached, run
 from tests.support.documents import ROOT
-from tests.system.apps.software import _digest, _made, _run
 
 SUITE, PYTHON = "trixie", "3.13"
 PACKAGES = (
@@ -26,27 +26,27 @@ _FILES = {
 def write(disk: Path, public_key: str) -> None:
     """Make a disk with Debian, and with the sources and tests of this checkout."""
     root = disk.with_name("root")
-    _run("cp", "-a", debian(), root)
+    run("cp", "-a", debian(), root)
     for name, text in (_FILES | {"root/.ssh/authorized_keys": public_key}).items():
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(f"{text}\n")
-    _run("cp", "-aT", _dependencies(), root / LIBRARY)
-    _run("cp", "-a", "shared/holdfast", root / LIBRARY)
-    _run("cp", "-a", "--parents", "tests/support", "tests/system/stock", root / LIBRARY)
-    _run("cp", "-a", "services/holdfast", root / LIBRARY)
+    run("cp", "-aT", _dependencies(), root / LIBRARY)
+    run("cp", "-a", "shared/holdfast", root / LIBRARY)
+    run("cp", "-a", "--parents", "tests/support", "tests/system/stock", root / LIBRARY)
+    run("cp", "-a", "services/holdfast", root / LIBRARY)
     # Compiling takes minutes under emulation.
-    _run("chroot", root, "python3", "-m", "compileall", "-q", f"/{LIBRARY}")
-    _run("chroot", root, "systemctl", "disable", "nginx", "libvirt-guests")
-    _run("mkfs.ext4", "-q", "-E", "assume_storage_prezeroed=1", "-d", root, disk, "4G")
+    run("chroot", root, "python3", "-m", "compileall", "-q", f"/{LIBRARY}")
+    run("chroot", root, "systemctl", "disable", "nginx", "libvirt-guests")
+    run("mkfs.ext4", "-q", "-E", "assume_storage_prezeroed=1", "-d", root, disk, "4G")
     shutil.rmtree(root)
 
 
 def debian() -> Path:
     """The root folder, as Debian's packages leave it."""
-    with _made(f"stock-{_digest(SUITE, PACKAGES)}") as (folder, missing):
+    with cached("stock", SUITE, PACKAGES) as (folder, missing):
         if missing:
             options = ("--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={PACKAGES}")
-            _run("unshare", "--mount", "mmdebstrap", "--quiet", *options, SUITE, folder / "root")
+            run("unshare", "--mount", "mmdebstrap", "--quiet", *options, SUITE, folder / "root")
     return folder / "root"
 
 
@@ -54,11 +54,11 @@ def _dependencies() -> Path:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     names = [*project["dependencies"], *project["optional-dependencies"]["host"], "pytest-asyncio"]
     pinned = ROOT / "constraints.txt"
-    with _made(f"libraries-{_digest(PYTHON, pinned.read_text(), *names)}") as (folder, missing):
+    with cached("libraries", PYTHON, pinned.read_text(), *names) as (folder, missing):
         if missing:
             pip = (sys.executable, "-m", "pip", "--quiet")
             wheels = folder / "wheels"
-            _run(*pip, "wheel", "--no-deps", "-c", pinned, "-w", wheels, "nkeys")  # has no wheel
+            run(*pip, "wheel", "--no-deps", "-c", pinned, "-w", wheels, "nkeys")  # has no wheel
             other = (f"--python-version={PYTHON}", "--only-binary=:all:", "--no-compile")
-            _run(*pip, "install", *other, "-c", pinned, "-f", wheels, "-t", folder / "all", *names)
+            run(*pip, "install", *other, "-c", pinned, "-f", wheels, "-t", folder / "all", *names)
     return folder / "all"

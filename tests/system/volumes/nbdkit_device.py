@@ -2,10 +2,10 @@
 
 import contextlib
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.support.waiting import wait_for
 from tests.system.volumes.tools import need, need_devices, run
 
 WITHIN = 20.0
@@ -46,7 +46,4 @@ def nbdkit_device(folder: Path, *arguments: str) -> Iterator[Path]:
 
 
 def _appears(path: Path) -> None:
-    deadline = time.monotonic() + WITHIN
-    while not path.exists():
-        assert time.monotonic() < deadline, path
-        time.sleep(0.05)
+    wait_for(path.exists, f"{path} appears", WITHIN, every=0.05)

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.kinds.folders import copying, inspecting, measuring
+from tests.support.waiting import wait_for
 from tests.system.volumes.test_folders import node as node
 from tests.system.volumes.tools import need, need_devices, run
 
@@ -90,10 +91,7 @@ def test_a_dead_server_does_not_hold_up_the_search(node, tmp_path):
     program = "import sys; from holdfast.kinds.folders.inspecting import *; writers(sys.argv[1:])"
     with subprocess.Popen(argv) as server:
         try:
-            deadline = time.monotonic() + 60
-            while not far.is_mount():
-                assert time.monotonic() < deadline
-                time.sleep(0.02)
+            wait_for(far.is_mount, f"{far} is mounted", 60)
             with (
                 elsewhere('cd "$1"; exec 3<>file; umount --lazy "$1"', far),
                 (far / "file").open("r+b"),

@@ -1,4 +1,4 @@
-"""Around the cluster: a power switch, a webhook's receiver, and a client that writes."""
+"""Around the cluster: a webhook's receiver, and a client that writes."""
 
 import contextlib
 import json
@@ -7,14 +7,14 @@ import struct
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 from tests.system.lab.container_host import ContainerHost
-from tests.system.lab.machines import OBSERVER
+from tests.system.lab.machines import OBSERVER, http_server
 from tests.system.year.model import ADDRESSES, UNITS
 
-PORT = 8000
+PORT = 8001
 WEBHOOK, COLLECTOR = f"http://{OBSERVER}:{PORT}/notify", f"http://{OBSERVER}:{PORT}"
 PAUSE = 0.1
 """Seconds between two writes, and between two looks for a unit that runs twice."""
@@ -30,7 +30,6 @@ class Outside:
         self.switched_off: list[str] = []
         self.unhealthy: set[str] = set()
         """Hosts that may be switched off."""
-        self.dead_devices: set[str] = set()
         self.acknowledged: list[int] = []
         self.last_write = (0.0, "")
         """When the last acknowledged write began, and the host that took it."""
@@ -47,26 +46,18 @@ class Outside:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 if self.path == "/notify":
                     outside.notifications.append(json.loads(body))
-                self._reply("")
-
-            def do_PUT(self) -> None:
-                self._reply(outside._switch(*self.path.split("/")[1:]))
-
-            def _reply(self, text: str) -> None:
                 with contextlib.suppress(OSError):  # the sender has lost its power
                     self.send_response_only(200)
-                    self.send_header("Content-Length", str(len(text)))
+                    self.send_header("Content-Length", "0")
                     self.end_headers()
-                    self.wfile.write(text.encode())
 
-        with ThreadingHTTPServer((OBSERVER, PORT), Handler) as server:
-            for work in (server.serve_forever, self._write, self._watch):
+        with http_server(PORT, Handler):
+            for work in (self._write, self._watch):
                 threading.Thread(target=work, daemon=True).start()
             try:
                 yield
             finally:
                 self._over.set()
-                server.shutdown()
 
     def lost(self) -> list[int]:
         """Acknowledged writes that the database does not have."""
@@ -75,16 +66,10 @@ class Outside:
             found = database.ask("select string_agg(n::text, ' ') from writes")
         return sorted(acknowledged - set(map(int, found.split())))
 
-    def _switch(self, plug: str, action: str) -> str:
-        machine = self._machines[plug]
-        if plug in self.dead_devices:
-            return ""
-        if action == "off" and machine.powered:
-            self.switched_off.append(plug)
-            if plug not in self.unhealthy:
-                self.faults.append(f"the healthy host {plug} was switched off")
-            machine.cut_power()
-        return "ON" if machine.powered else "OFF"
+    def fenced(self, host: str) -> None:
+        self.switched_off.append(host)
+        if host not in self.unhealthy:
+            self.faults.append(f"the healthy host {host} was switched off")
 
     def _write(self) -> None:
         number, last = 0, None

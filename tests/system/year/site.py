@@ -4,7 +4,6 @@ import contextlib
 import json
 import re
 import shutil
-import subprocess
 import time
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
@@ -16,7 +15,8 @@ import tomlkit
 
 from holdfast.console.deploy.machine import RELEASES
 from tests.support import lab
-from tests.support.workstation import Workstation
+from tests.support.deployed_site import DeployedSite
+from tests.system.apps import power
 from tests.system.lab.container_host import ContainerHost
 from tests.system.lab.machines import machines
 from tests.system.year import observer
@@ -44,7 +44,7 @@ CLEAR = r"holdfast (node|group) clear \w+"
 """A year's failures within minutes rightly lead to quarantines, which a person ends."""
 _SERVER = f"""set -e
 cd "$1"
-install {Path(__file__).with_name("fence_year")} usr/sbin/
+install {power.AGENT} usr/sbin/
 # These are of the machine below. `prepare_for_database` gives a host the package's own database.
 rm -rf etc/postgresql/* var/lib/postgresql/* var/log/postgresql/*
 [ $2 != {WITNESS} ] || exit 0
@@ -63,13 +63,14 @@ done; done
 """
 
 
-class Site:
+class Site(DeployedSite[ContainerHost]):
+    within = WITHIN
+
     def __init__(
         self, folder: Path, made: list[ContainerHost], builds: Mapping[str, Build], model: Model
     ) -> None:
-        self.folder, self.builds = folder, builds
-        self.machines = {one.name: one for one in made}
-        self.desk = Workstation(folder, made[0].namespace)
+        super().__init__(folder, made, made[0].namespace)
+        self.builds = builds
         self.outside = Outside(self.machines)
         self.before = self.model = model
         """What the operator wanted before the step under way, and wants after it."""
@@ -159,11 +160,8 @@ class Site:
         self.applied = self.desk.run("holdfast config show")
 
     def until(self, what: str, done: Callable[[], object]) -> None:
-        deadline = time.monotonic() + WITHIN
-        while not done():
-            assert not self.outside.faults, self.outside.faults[0]
-            assert time.monotonic() < deadline, f"after {WITHIN:.0f} s still not: {what}"
-            time.sleep(0.2)
+        super().until(what, lambda: done() or self.outside.faults)
+        assert not self.outside.faults, self.outside.faults[0]
 
     def check(self, model: Model | None = None, *, person: str = CLEAR) -> None:
         """Wait until all is as the model says. `person`: the commands that may be needed."""
@@ -218,23 +216,19 @@ class Site:
                 self.desk.run(command)
                 return
 
-    def keep_journals(self) -> None:
+    def save_journals(self, folder: Path) -> None:
         told = "".join(json.dumps(one) + "\n" for one in self.outside.notifications)
-        (self.folder / "notifications.jsonl").write_text(told)
-        for command in ("status", "events --since all"):
-            said = self.desk.run(f"timeout 20 holdfast {command}", code=None)
-            (self.folder / command.split()[0]).write_text(said)
-        for name, machine in self.machines.items():
-            if machine.root.exists():
-                self.keep_journal(name)
+        (folder / "notifications.jsonl").write_text(told)
+        for name in self.machines:
+            self.keep_journal(name, folder)
 
-    def keep_journal(self, name: str) -> None:
-        root = self.machines[name].root
-        with (self.folder / f"{name}.journal").open("a") as file:
-            read = ["journalctl", "--output=short-precise", "--directory", root / "var/log/journal"]
-            subprocess.run(read, stdout=file, stderr=file, timeout=120)
+    def keep_journal(self, name: str, folder: Path | None = None) -> None:
+        """Appends, so that the journal of a disk that a step destroys is kept too."""
+        root, folder = self[name].root, folder or self.folder
+        with (folder / f"{name}.journal").open("a") as file:
+            file.write(self[name].journal())
         for log in (*root.glob("var/lib/holdfast/**/*.log"), *root.glob("var/log/postgresql/*")):
-            shutil.copy(log, self.folder / f"{name}.{log.parent.name}.{log.name}")
+            shutil.copy(log, folder / f"{name}.{log.parent.name}.{log.name}")
 
 
 @contextlib.contextmanager
@@ -246,9 +240,5 @@ def opened(folder: Path, builds: Mapping[str, Build], model: Model) -> Iterator[
             stack.callback(one.discard)
         stack.enter_context(lab.inside(made[0].namespace))
         site = Site(folder, made, builds, model)
-        stack.enter_context(site.outside.running())
-        try:
+        with site.outside.running(), power.switch(made, site.outside.fenced), site.in_use():
             yield site
-        except BaseException:
-            site.keep_journals()
-            raise

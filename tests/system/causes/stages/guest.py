@@ -12,9 +12,10 @@ import subprocess
 import sys
 
 import tomlkit
+from anyio.from_thread import start_blocking_portal
 
-from holdfast.console.sandbox.local_cluster import LocalCluster
-from tests.support.waiting import gone
+from tests.support import cluster_fixture
+from tests.support.waiting import gone, wait_for
 from tests.system.causes.stages import host
 from tests.system.causes.table import SWITCHOVER
 from tests.system.causes.trial import Injected
@@ -28,7 +29,6 @@ from tests.system.lab.vm.linux_guest import (
     disk,
     entering,
     hypervisor,
-    wait_for,
 )
 from tests.system.volumes.tools import need
 
@@ -106,7 +106,7 @@ class StoragePath:
         argv += ["--blockdev", f"file,node-name=d,locking=off,filename={self._image}"]
         argv += ["--nbd-server", f"addr.type=unix,addr.path={SOCKET}"]
         self._server = subprocess.Popen([*argv, "--export", "nbd,id=d,node-name=d,writable=on"])
-        wait_for(socket.exists, lambda: f"{socket} appears", WITHIN)
+        wait_for(socket.exists, f"{socket} appears", WITHIN)
 
     def stop(self):
         if self._server is not None:
@@ -114,16 +114,15 @@ class StoragePath:
             self._server.wait(WITHIN)
 
 
-class Site(host.Site):
+class Site(host.ProcessSite):
     """By the name of a host: the protected guest, the path to its disk, and the guest that has the
     host's NVMe disk."""
 
-    def __init__(self, folder, guests, paths, nvme):
+    def __init__(self, folder, loop, guests, paths, nvme):
         self.guests, self.paths, self.nvme = guests, paths, nvme
-        (folder / "cluster.toml").write_text(cluster_file(folder, guests["alpha"].port))
-        self.local = LocalCluster(folder / "cluster.toml", folder / "state", on_report=str)
+        super().__init__(folder, cluster_file(folder, guests["alpha"].port), loop)
         for name, guest in guests.items():
-            place = self.local.place(name)
+            place = self.cluster.local.place(name)
             place._spawn = entering(guest.host, place._spawn)
 
     def settle(self, row):
@@ -178,13 +177,10 @@ def running(folder):
         }
         for one in nvme.values():
             one.wait_for_agent()
-        call = stack.enter_context(host._loop_in_a_thread())
-        site = Site(folder, guests, paths, nvme)
-        stack.callback(lambda: call(site.local.stop()))
-        call(site.local.start())
-        call(site.local.ready(host.SETTLES_WITHIN))
-        site.healthy()  # events cannot be followed before their stream exists
-        yield site
+        loop = stack.enter_context(start_blocking_portal())
+        site = Site(folder, loop, guests, paths, nvme)
+        with loop.wrap_async_context_manager(cluster_fixture.running(site.cluster)):
+            yield site
 
 
 # --- the host's disk -----------------------------------------------------------------------------
@@ -252,7 +248,7 @@ def libvirt_frozen(site):
 def libvirt_restart(site):
     libvirt = site.guest().host
     os.kill(libvirt.pid, signal.SIGTERM)
-    wait_for(lambda: gone(libvirt.pid), lambda: "libvirtd ends", WITHIN)
+    wait_for(lambda: gone(libvirt.pid), "libvirtd ends", WITHIN)
     libvirt.stop()
     libvirt.start()
     yield Injected(watch=45)

@@ -3,22 +3,22 @@ is OpenIPMI's simulator, the other a small Redfish service. `[monitor] interval`
 
 import asyncio
 import contextlib
-import json
 import os
 import shutil
 import signal
 import subprocess
 import sys
-import threading
 import time
 from pathlib import Path
 
 import tomlkit
+from anyio.from_thread import start_blocking_portal
 from msgspec import to_builtins
 
-from holdfast.console.sandbox.local_cluster import LocalCluster
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.local import cgroup
-from tests.support import boards
+from tests.support import boards, cluster_fixture
+from tests.support.cluster import RunningCluster
 from tests.system.causes import trial
 from tests.system.causes.trial import Injected
 from tests.system.volumes.tools import need
@@ -56,26 +56,46 @@ def cluster_file(folder, devices):
     )
 
 
-class Site:
+class Cluster(RunningCluster):
+    async def healthy(self):
+        """By `holdfast status`, so that no signal of an earlier row is left. The hosts keep their
+        usual share of the processors, for which the neighbours of some rows compete."""
+        end = time.monotonic() + SETTLES_WITHIN
+        while (status := await run(self.holdfast("status"), timeout=SETTLES_WITHIN))[0] != 0:
+            assert time.monotonic() < end, status[1]
+            await asyncio.sleep(trial.ASK_EVERY)
+
+
+class ProcessSite:
+    """A cluster of the file `text` for trials, which block. `loop` runs its coroutines."""
+
+    def __init__(self, folder, text, loop):
+        self.folder, self.call = folder, loop.call
+        self.cluster = Cluster(folder, edit=lambda _: text)
+
+    def spawn(self, *arguments, stdout):
+        command = self.cluster.holdfast(*arguments)
+        return subprocess.Popen(command, stdout=stdout, stderr=subprocess.DEVNULL)
+
+    def holdfast(self, *arguments):
+        return self.call(lambda: run(self.cluster.holdfast(*arguments), timeout=SETTLES_WITHIN))
+
+    def healthy(self):
+        self.call(self.cluster.healthy)
+
+    def owner(self):
+        return self.call(self.cluster.owner)
+
+
+class Site(ProcessSite):
     """alpha has the IPMI board, beta the Redfish one."""
 
-    def __init__(self, folder, call, ipmi, redfish):
-        self.folder, self.call, self.ipmi, self.redfish = folder, call, ipmi, redfish
+    def __init__(self, folder, loop, ipmi, redfish):
+        self.ipmi, self.redfish = ipmi, redfish
         devices = {"alpha": ipmi.device, "beta": redfish.device}
         keys = ("agent", "options", "secret_file")
         tables = {name: {k: to_builtins(one)[k] for k in keys} for name, one in devices.items()}
-        (folder / "cluster.toml").write_text(cluster_file(folder, tables))
-        self.local = LocalCluster(folder / "cluster.toml", folder / "state", on_report=str)
-
-    def spawn(self, *arguments, stdout):
-        command = [sys.executable, "-m", "holdfast.console", *arguments]
-        environment = os.environ | {"HOLDFAST_HOME": str(self.local.state)}
-        return subprocess.Popen(command, stdout=stdout, stderr=subprocess.DEVNULL, env=environment)
-
-    def holdfast(self, *arguments):
-        with self.spawn(*arguments, stdout=subprocess.PIPE) as process:
-            output = process.communicate(timeout=SETTLES_WITHIN)[0]
-        return process.returncode, output
+        super().__init__(folder, cluster_file(folder, tables), loop)
 
     def settle(self, row):
         """The rows of a board need the group on that board's host."""
@@ -85,30 +105,8 @@ class Site:
             assert self.holdfast("switchover", "web", "--to", wanted)[0] == 0
             self.healthy()
 
-    def healthy(self):
-        end = time.monotonic() + SETTLES_WITHIN
-        while (status := self.holdfast("status"))[0] != 0:
-            assert time.monotonic() < end, status[1].decode()
-            time.sleep(trial.ASK_EVERY)
-
-    def owner(self):
-        return json.loads(self.holdfast("status", "--json")[1])["groups"][0]["owner"]
-
     def pid(self, file="pid"):
         return int((self.folder / file).read_text())
-
-
-@contextlib.contextmanager
-def _loop_in_a_thread():
-    """Yields a function that runs a coroutine there."""
-    loop = asyncio.new_event_loop()
-    thread = threading.Thread(target=loop.run_forever, daemon=True)
-    thread.start()
-    try:
-        yield lambda work: asyncio.run_coroutine_threadsafe(work, loop).result(SETTLES_WITHIN + 10)
-    finally:
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join(10)
 
 
 @contextlib.contextmanager
@@ -122,19 +120,14 @@ def running(folder):
         "fence_redfish",
         "taskset",
     )
-    with _loop_in_a_thread() as call:
-        stack = contextlib.AsyncExitStack()
-        try:
-            ipmi = call(stack.enter_async_context(boards.ipmi_board(folder)))
-            redfish = call(stack.enter_async_context(boards.redfish_board(folder)))
-            site = Site(folder, call, ipmi, redfish)
-            stack.push_async_callback(site.local.stop)
-            call(site.local.start())
-            call(site.local.ready(SETTLES_WITHIN))
-            site.healthy()
+    with (
+        start_blocking_portal() as loop,
+        loop.wrap_async_context_manager(boards.ipmi_board(folder)) as ipmi,
+        loop.wrap_async_context_manager(boards.redfish_board(folder)) as redfish,
+    ):
+        site = Site(folder, loop, ipmi, redfish)
+        with loop.wrap_async_context_manager(cluster_fixture.running(site.cluster)):
             yield site
-        finally:
-            call(stack.aclose())
 
 
 # --- the boards ----------------------------------------------------------------------------------
@@ -143,15 +136,11 @@ def running(folder):
 def _heat(degrees):
     @contextlib.contextmanager
     def inject(site):
-        site.call(_soon(site.ipmi.heat, degrees))
+        site.call(site.ipmi.heat, degrees)
         yield Injected("CPU Temp", within=120)
-        site.call(_soon(site.ipmi.heat, 40))
+        site.call(site.ipmi.heat, 40)
 
     return inject
-
-
-async def _soon(function, *arguments):
-    function(*arguments)
 
 
 @contextlib.contextmanager
@@ -191,10 +180,10 @@ def board_restart(site):
 
 @contextlib.contextmanager
 def power_loss(site):
-    place = site.local.place(site.owner())
-    site.call(place.kill())
+    place = site.cluster.local.place(site.owner())
+    site.call(place.kill)
     yield Injected(place.name)
-    site.call(place.start())
+    site.call(place.start)
 
 
 # --- other programs ------------------------------------------------------------------------------

@@ -10,10 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from tests.support import debian, lab
+from tests.system.apps import power
 from tests.system.lab.cluster import BIN, KEPT
-from tests.system.lab.examples import outside, power
+from tests.system.lab.examples import outside
 from tests.system.lab.examples.software import EXAMPLES, NETWORK, PATIENCE
-from tests.system.lab.machines import machines
+from tests.system.lab.machines import OBSERVER, machines
 
 PAUSE = 0.1
 ENOUGH = 20
@@ -23,7 +24,8 @@ ENOUGH = 20
 def for_the_lab(text, profile):
     """An example with the lab's voters, addresses, power switch and disks, and the same group."""
     text = outside.voting(debian.adapted(text)).replace("10.0.0.", f"{NETWORK}.")
-    text, devices = re.subn(r'agent = "fence_ipmilan"\noptions = .*', power.DEVICE, text)
+    device = f'agent = "{power.AGENT}"\noptions = {{ ip = "{OBSERVER}" }}'
+    text, devices = re.subn(r'agent = "fence_ipmilan"\noptions = .*', device, text)
     assert devices == 2
     text = re.sub(r'size = ".*"', 'size = "192MiB"', text)
     text = text.replace("/var/lib/holdfast-volumes", KEPT)
@@ -71,9 +73,9 @@ class Outcome(NamedTuple):
 
 
 class Scenario:
-    def __init__(self, software, cluster, hosts, cut):
+    def __init__(self, software, cluster, hosts):
         self.cluster, self.client = cluster, Client(software, hosts[0].namespace)
-        self._software, self._cut = software, cut
+        self._software = software
         self._hosts = {host.name: host for host in hosts}
 
     def owner(self, *, other_than=None):
@@ -104,7 +106,7 @@ class Scenario:
     def cut_power(self):
         old = self.owner()
         before = len(self.client.served())
-        self._cut(old.name)
+        old.cut_power()
         del self._hosts[old.name]
         numbers, times = zip(*self.client.served(), strict=True)
         outage = max(later - earlier for earlier, later in itertools.pairwise(times[before - 1 :]))
@@ -134,8 +136,8 @@ def serving(software, folder, profile):
             list(pool.map(lambda host: _prepare(host, software), hosts))
         if software.needs_machine:
             client.boot()
-        with power.switch(hosts) as cut, outside.running(folder, first, hosts) as cluster:
-            scenario = Scenario(software, cluster, hosts, cut)
+        with power.switch(hosts), outside.running(folder, first, hosts) as cluster:
+            scenario = Scenario(software, cluster, hosts)
             try:
                 scenario.owner().run(f"set -e\n{software.on_volume}", within=PATIENCE)
                 if first != whole:

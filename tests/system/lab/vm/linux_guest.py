@@ -36,14 +36,13 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any
 
 import pytest
 
-from tests.support.waiting import gone
+from tests.support.waiting import gone, wait_for
 from tests.system.lab.vm import linux_image
 
 TOOLS = ("libvirtd", "virsh", "qemu-system-x86_64", *linux_image.TOOLS)
@@ -113,14 +112,6 @@ def blank(file: Path, size: int = 64 << 20) -> Path:
     with file.open("wb") as opened:
         opened.truncate(size)
     return file
-
-
-def wait_for(condition: Callable[[], object], what: Callable[[], str], within: float) -> None:
-    """Poll slowly: most conditions here start a virsh."""
-    deadline = time.monotonic() + within
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {within} s: {what()}"
-        time.sleep(0.3)
 
 
 class LinuxGuest:

@@ -14,7 +14,8 @@ from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.shell.fence_agent import FenceResult, check_each, fence
 from holdfast.structs import replace
 from tests.support.nats import free_ports
-from tests.system.lab.vm.linux_guest import WITHIN, Hypervisor, hypervisor, wait_for
+from tests.support.waiting import wait_for
+from tests.system.lab.vm.linux_guest import WITHIN, Hypervisor, hypervisor
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(450)]
 PASSWORD = "only for this test"

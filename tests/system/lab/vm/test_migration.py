@@ -16,6 +16,7 @@ from holdfast.config.load import load
 from holdfast.console.provision.credentials import initialise
 from holdfast.ids import uuid7
 from tests.support.nats import free_ports
+from tests.support.waiting import wait_for
 from tests.system.lab.machines import need
 from tests.system.lab.vm import guest
 
@@ -32,10 +33,7 @@ TPM = '<tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm></devi
 
 
 def until(condition):
-    deadline = time.monotonic() + WITHIN
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    wait_for(condition, str(condition), WITHIN, every=0.05)
 
 
 class Host:

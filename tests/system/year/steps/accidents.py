@@ -77,12 +77,12 @@ def power_cut_with_device(site: Site, group: str) -> None:
     """The fence device is dead with its host, so a person must confirm that the host is off."""
     host, told = site.owner(group).name, len(site.outside.notifications)
     site.loses(host)
-    site.outside.dead_devices.add(host)
+    site.machines[host].board_works = False
     site.machines[host].cut_power()
     confirm, typed = f"holdfast fence confirm {host}", len(site.typed)
     _bear(site, host, told, f"{confirm}|{CLEAR}")
     assert confirm in site.typed[typed:], f"{group} moved without a proof that {host} is off"
-    site.outside.dead_devices.clear()
+    site.machines[host].board_works = True
     site.boot(host)
 
 

@@ -1,0 +1,1 @@
+"""Whole clusters of processes, with kills at every step of a flow."""

@@ -1,0 +1,1 @@
+"""Debian's fence agents, and watchdogs that end hosts."""
