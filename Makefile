@@ -80,6 +80,10 @@ SUITE = $(BIN)/python -m tests.suites $(if $(filter 1,$(INSTALL)),--install)
 suite: $(STAMP) ## list the long suites and their results; NAME=... runs one
 	@$(SUITE) $(if $(filter 1,$(FORCE)),--force) $(NAME)
 
+.PHONY: suite-page
+suite-page: $(STAMP)
+	@$(SUITE) --page
+
 # `make chaos` is `make suite NAME=chaos FORCE=1`.
 ALIASES := apps causes chaos crash drills fencing lab lab-all model network network-soak postgres simulation \
 	traces trust volumes web year $(addsuffix -part,apps causes chaos compose lab operator year)

@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.suites import needs, runner
+from tests.suites import needs, page, runner
 from tests.suites.results import UNVERSIONED, Results, Run, revision
 from tests.suites.runner import say
 from tests.suites.table import TABLE, Suite, Table, load
@@ -88,6 +88,7 @@ def main() -> int:
     option("--force", action="store_true", help="run from the start, whatever the machine lacks")
     option("--within", type=int, metavar="SECONDS", help="run those that fit, in turn")
     option("--without", nargs="+", default=[], metavar="NAME", help="leave these out")
+    option("--page", action="store_true", help=f"add the results to {page.PAGE}")
     option("--table", type=Path, default=TABLE)
     given = parser.parse_args()
     table = load(given.table)
@@ -96,6 +97,9 @@ def main() -> int:
         suites = [suite for suite in table.select(given.names) if suite not in unwanted]
     except KeyError as error:
         parser.error(f"there is no suite {error}; `make suite` lists them")
+    if given.page:
+        page.update(table)
+        return 0
     if not suites:
         show(table, Results(revision()))
         return 0

@@ -6,6 +6,7 @@ import os
 import platform
 import subprocess
 import time
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -57,12 +58,29 @@ def _read(file: Path) -> list[Run]:
     return [Run(**json.loads(line)) for line in lines]
 
 
+def _root() -> Path:
+    return Path(os.environ.get("SUITE_RESULTS") or ".suites").absolute()
+
+
+def _summary(runs: list[Run]) -> str:
+    *earlier, last = runs or [Run("not run")]
+    failures = sum(run.verdict == "failed" for run in earlier)
+    return last.verdict + (f", after {failures} failed" if failures else "")
+
+
+def whole_runs(suite: Suite) -> Iterator[tuple[str, str, Run]]:
+    """For each commit on which the suite ran to its end: the commit, a summary and the last run."""
+    for file in _root().glob(f"{'[0-9a-f]' * 12}/{suite.name}/runs.jsonl"):
+        if runs := [run for run in _read(file) if run.verdict not in ("interrupted", "not run")]:
+            yield file.parents[1].name, _summary(runs), runs[-1]
+
+
 class Results:
     """The results of one revision."""
 
     def __init__(self, revision: str) -> None:
         self.revision = revision
-        self._root = Path(os.environ.get("SUITE_RESULTS") or ".suites").absolute()
+        self._root = _root()
 
     def folder(self, suite: Suite) -> Path:
         """A run with other settings has its own, so it never counts for the whole suite."""
@@ -79,9 +97,7 @@ class Results:
 
     def summary(self, suite: Suite) -> str:
         """The last verdict. A pass does not hide that the same code has failed."""
-        *earlier, last = self.runs(suite) or [Run("not run")]
-        failures = sum(run.verdict == "failed" for run in earlier)
-        return last.verdict + (f", after {failures} failed" if failures else "")
+        return _summary(self.runs(suite))
 
     def in_turn(self, suites: list[Suite]) -> list[Suite]:
         """The suite whose last pass is oldest comes first.

@@ -1,14 +1,16 @@
 """`make suite` on a small repository of its own, and the project's table and Makefile."""
 
+import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.suites import table
+from tests.suites import page, table
 from tests.suites.results import Results, Run
 from tests.system.volumes.tools import need
 
@@ -137,3 +139,28 @@ def test_every_documented_target_and_suite_exists():
     plan = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
     named = re.findall(r"(?:suite NAME=|suites .*--force )([a-z][a-z-]+)", text + plan)
     assert len(table.load().select(named)) > 20
+
+
+def test_the_page_keeps_the_last_whole_run_of_each_suite(suites):
+    def results():
+        suites("--page")
+        return dict(re.findall(r"^\| `(\w+)` \|  \| ([^|]+) \|", page.PAGE.read_text(), re.M))
+
+    suites("shell", WORD="another setting")
+    Path("uncommitted").touch()
+    suites("shell", "needy")
+    assert set(results().values()) == {"no run is recorded"}
+    commit()
+    suites("shell")
+    assert results()["shell"] == "passed"
+    shutil.rmtree(".suites")
+    assert results()["shell"] == "passed"
+    Path("table.toml").write_text(TABLE.replace("${THEN:-}", "false"))
+    commit()
+    suites("shell")
+    assert results()["shell"] == "failed"
+
+
+def test_the_page_of_the_suites_is_current():
+    last = json.loads((ROOT / page.DATA).read_text())
+    assert (ROOT / page.PAGE).read_text() == page.render(table.load(), last), "make suite-page"
