@@ -7,6 +7,7 @@ import atexit
 import gc
 import logging
 import sys
+from collections.abc import Sequence
 from typing import Literal
 
 from cyclopts import App, Parameter
@@ -217,25 +218,26 @@ def completion(shell: Literal["bash", "zsh", "fish"], /, *, json: bool = False) 
         sys.stdout.write(script)
 
 
-def build() -> App:
-    """The command line as an application."""
+def build(words: Sequence[str] = ()) -> App:
+    """The command line as an application. The command that `words` name has its whole help."""
     app = App(
         name="holdfast",
         help="Holdfast keeps services running on a few hosts, and records what it did and why.",
         default_parameter=Parameter(negative=()),
     )
-    _register(app, _COMMANDS)
+    _register(app, _COMMANDS, words[:1])
     for name, (text, commands) in _GROUPS.items():
         group = App(name=name, help=text)
-        _register(group, commands)
+        _register(group, commands, words[1:2])
         app.command(group)
     return app
 
 
-def _register(app: App, commands: dict[str, tuple[str, str]]) -> None:
+def _register(app: App, commands: dict[str, tuple[str, str]], named: Sequence[str]) -> None:
     for name, (target, text) in commands.items():
         path = target if "." in target else f"holdfast.console.commands.{target}"
-        app.command(path, name=name, help=text)
+        # The short text spares a list of commands their imports, but hides the docstring.
+        app.command(path, name=name, help=None if name in named else text)
 
 
 def main() -> None:
@@ -248,7 +250,7 @@ def main() -> None:
     logging.getLogger().addHandler(logging.NullHandler())
 
     guard_standard_streams()
-    app = build()
+    app = build(sys.argv[1:])
     app.error_console = Console(stderr=True)
     if sys.argv[1:] in ([], ["-h"], ["--help"]):
         from holdfast.console.help import ByTask

@@ -94,7 +94,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     """How a request ended. Without a phase: it was refused, or its end was not seen."""
 
     done: bool
-    changed: bool = True
+    changed: bool | None = None
+    """None: the request has failed, and may have changed something."""
     incident: str | None = None
     phase: str = ""
     owner: str | None = None
@@ -218,6 +219,7 @@ def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:
     reasons += kills(end, incident=reply.incident)
     return Outcome(
         done=kept,
+        changed=kept or None,
         incident=reply.incident,
         phase=end.phase,
         owner=end.owner,

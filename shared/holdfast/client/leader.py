@@ -237,7 +237,7 @@ async def store_override(
     status = await status_where(bus, shown, timeout)
     return {
         "done": status is not None,
-        "changed": not _only_renews(before, request),
+        "changed": not _only_renews(before, request) if status else None,
         "incident": reply.incident,
         "reason": "" if status else late,
     }

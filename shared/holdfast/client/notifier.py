@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError, BusTimeout
 from holdfast.client.connection import Unreachable
+from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.wire import Refused
 from holdfast.wire.notifier import (
@@ -32,12 +33,15 @@ class NotAcknowledged(HoldfastError):
 
 async def open_troubles(bus: Bus, timeout: float = ASK_TIMEOUT) -> TroublesReply:
     """The troubles that have not ended, with their acknowledgements. Raises Unreachable."""
-    try:
-        return await bus.request(
-            subjects.admin("notifier"), TroublesRequest(), TroublesReply, timeout=timeout
-        )
-    except BusError as error:
-        raise _unanswered(error) from error
+    deadline, subject = monotonic() + timeout, subjects.admin("notifier")
+    while True:
+        try:
+            within = min(timeout, ASK_TIMEOUT)
+            return await bus.request(subject, TroublesRequest(), TroublesReply, timeout=within)
+        except BusError as error:
+            # No notifier answers while the event log elects a leader.
+            if not isinstance(error, BusTimeout) or monotonic() + 1 >= deadline:
+                raise _unanswered(error) from error
 
 
 async def acknowledge(

@@ -35,7 +35,7 @@ def test_a_switchover_leaves_a_secondary_that_takes_no_writes(shop):
 def test_the_device_and_its_file_system_grow_with_the_disks(shop):
     owner, other = shop.settled()
     code, said = shop.cluster.holdfast("volume resize orders")
-    assert (code, "nothing to grow" in said) == (0, True), said
+    assert (code, "nothing to grow" in said) == (1, True), said
     before = int(owner.run("stat -f -c %b /srv/orders"))
     for host in (owner, other):
         storages.enlarge_disk(host, 2 * storages.MIB)

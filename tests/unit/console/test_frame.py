@@ -3,9 +3,11 @@
 A new command counts as one that changes the cluster and waits, unless it is listed here.
 """
 
+import inspect
 import json
 import os
 import pty
+import re
 import signal
 import subprocess
 import sys
@@ -166,3 +168,13 @@ def test_a_command_at_its_prompt_cleans_up_however_it_is_ended(tmp_path, ending,
         assert process.wait(60) in codes
     assert (tmp_path / "clean").exists()
     assert (tmp_path / "changed").exists() == (codes == {0})
+
+
+@pytest.mark.parametrize("name", TREE)
+def test_the_help_has_the_whole_description(name, capsys, monkeypatch):
+    # `health` and `web` are objects of their modules, which keep what an earlier `build` gave them.
+    monkeypatch.setattr(TREE[name], "help", None)
+    words = [*name.split(), "--help"]
+    assert run(build(words), words) == 0
+    description = inspect.getdoc(TREE[name].default_command).partition("\nParameters\n")[0]
+    assert re.sub(r"\W", "", description) in re.sub(r"\W", "", capsys.readouterr().out)

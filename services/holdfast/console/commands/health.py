@@ -34,7 +34,7 @@ _OF_HOLDFAST = (
 """Probes about Holdfast itself, whose good results come last in a line."""
 _THRESHOLD = re.compile(r" \(degraded from [^)]*\)$")
 
-app = App(name="health", help="Show the health of each layer, from hardware to application.")
+app = App(name="health")
 app.command(explain)
 
 

@@ -34,8 +34,8 @@ from holdfast.wire.volumes import (
     ResolveSplit,
 )
 
-NOTHING_TO_GROW = "there is nothing to grow"
-"""How the storage service of every version answers for a volume that has its size."""
+NOTHING_TO_GROW = "there is nothing to grow: it has"
+"""The answer for a volume of the configured size. DRBD has none, so its refusal stays one."""
 
 
 async def show(
@@ -200,7 +200,11 @@ async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTE
         request = ResolveSplit(volume=volume, discard=discard, operator=getpass.getuser())
         (survivor,) = config.members.keys() - {discard}
         await carry_out(bus, discard, request)
-        await carry_out(bus, survivor, request)
+        try:
+            await carry_out(bus, survivor, request)
+        except Refusal as refusal:  # the other copy has changed already
+            report(f"refused: {refusal}", "bold red")
+            return 1
     return 0
 
 
@@ -214,8 +218,8 @@ async def resize(
     A replicated volume grows automatically to the `size` that was applied, and this command waits
     for that. A DRBD volume grows to the size of its disks.
 
-    The command exits with 0 if the volume has that size, even if it already did, and 1 if the
-    request is refused or the volume has not grown in time.
+    The command exits with 0 if the volume has that size. It exits with 1 if the request is
+    refused, the volume has not grown in time, or DRBD finds nothing to grow.
 
     Parameters
     ----------

@@ -26,7 +26,7 @@ NOBODY = (
     "serve the page, by default the last two voters; `holdfast upgrade` installs it"
 )
 
-app = App(name="web", help="Show where the web page is served, and sign in to it.")
+app = App(name="web")
 
 
 @app.default

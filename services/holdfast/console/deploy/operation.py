@@ -13,7 +13,7 @@ from holdfast.console.deploy.drivers import Place, side_by_side
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import Rollout, begin
 from holdfast.console.deploy.running import Options
-from holdfast.console.frame.endings import Unchanged
+from holdfast.console.frame.endings import OnlyPlanned, Unchanged
 
 
 @asynccontextmanager
@@ -30,7 +30,7 @@ async def operation(
 
 
 async def preview(rollout: Rollout, *changes: str) -> None:
-    """With `--dry-run`, show what each place would get, and raise Unchanged. Only reads.
+    """With `--dry-run`, show what each place would get, and raise OnlyPlanned. Only reads.
 
     `changes` say what the command is for, if every service has to restart for it.
     Raises HoldfastError if the state of the cluster forbids the restarts.
@@ -49,7 +49,7 @@ async def preview(rollout: Rollout, *changes: str) -> None:
         moves = "move off each host first" if rollout.options.move else moves
         report(f"The places restart one at a time, and the groups {moves}.")
         await rollout.permit()
-    raise Unchanged("nothing is changed")
+    raise OnlyPlanned("nothing is changed")
 
 
 async def _examine(rollout: Rollout, name: str, *, all_stale: bool) -> tuple[str, Place | None]:

@@ -12,12 +12,13 @@ LONGEST_ANSWER = 1024
 
 
 class Unchanged(Exception):
-    """The command succeeds without a change: all is as it asks, or it has only shown its plan.
-
-    The message, if there is one, is printed.
-    """
+    """The command succeeds without a change, because all is as it asks. A message is printed."""
 
     exit_code = 0
+
+
+class OnlyPlanned(Unchanged):
+    """The command has shown its plan, as `--dry-run` asks."""
 
 
 class Refusal(Unchanged):
@@ -41,7 +42,7 @@ def require_terminal(*, unless: bool) -> None:
 
 
 async def confirm(question: str, *, yes: bool, dry_run: bool, refused: bool = False) -> None:
-    """Return if the plan that was shown is to be carried out. Raises Unchanged or Refusal.
+    """Return if the plan that was shown is to be carried out. Raises OnlyPlanned or Refusal.
 
     `refused`: the plan has named obstacles.
     """
@@ -50,7 +51,7 @@ async def confirm(question: str, *, yes: bool, dry_run: bool, refused: bool = Fa
         if yes or await agrees(question):
             return
     report("nothing is changed")
-    raise Unchanged if dry_run and not refused else Refusal
+    raise OnlyPlanned if dry_run and not refused else Refusal
 
 
 async def agrees(question: str) -> bool:

@@ -12,7 +12,7 @@ from cyclopts import Parameter
 
 from holdfast.client.arguments import Reason
 from holdfast.client.terminal import print_json, report
-from holdfast.console.frame.endings import Refusal, Unchanged
+from holdfast.console.frame.endings import OnlyPlanned, Refusal, Unchanged
 from holdfast.console.frame.streams import Transcript, tolerant
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -57,19 +57,30 @@ def with_reason(name: str) -> Callable[[AsyncCommand], AsyncCommand]:
     def decorate(command: AsyncCommand) -> AsyncCommand:
         @functools.wraps(command)
         async def wrapper(*args: Any, reason: str = "", **options: Any) -> int:
-            code = await command(*args, **options)
-            if reason:
-                # Not at the top: `bus-config` and `init` start faster without the bus.
-                from holdfast.client.connection import DEFAULT_CLUSTER
-                from holdfast.client.recording import record_reason
-
-                line = " ".join([name, *(str(one) for one in args if one)])
-                await record_reason(options.get("which", DEFAULT_CLUSTER), line, reason)
+            try:
+                code = await command(*args, **options)
+            except (Refusal, OnlyPlanned):
+                raise
+            except Unchanged:
+                await _record([name, *args], options, reason)
+                raise
+            await _record([name, *args], options, reason)
             return code
 
         return cast(AsyncCommand, _with_flag(wrapper, "reason", _Reason, ""))
 
     return decorate
+
+
+async def _record(words: list[object], options: dict[str, Any], reason: str) -> None:
+    if reason:
+        # Not at the top: `bus-config` runs at every start of a place in containers.
+        from holdfast.client.connection import DEFAULT_CLUSTER
+        from holdfast.client.recording import record_reason
+
+        named = (f"{key}={value}" for key, value in options.items() if isinstance(value, str))
+        line = " ".join(str(one) for one in (*words, *named) if one)
+        await record_reason(options.get("which", DEFAULT_CLUSTER), line, reason)
 
 
 def _with_flag(wrapper: Any, name: str, hint: Any, default: object) -> Any:

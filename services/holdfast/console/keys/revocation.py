@@ -12,6 +12,7 @@ from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import SERVICES, as_text
+from holdfast.console.deploy.preflight import heard
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.frame.endings import Unchanged
 from holdfast.console.keys import consequences
@@ -97,7 +98,10 @@ async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
         cure = (
             "`holdfast keys rotate` replaces its keys, and `holdfast deploy` finishes an admission"
         )
-        raise Unchanged(f"{place} is not shut out; {cure}")
+        _, status = await _ask(folder)
+        if status is not None and heard(status, folder.cluster, place):
+            raise Unchanged(f"{place} is admitted already")
+        raise HoldfastError("is not shut out", place=place, cure=cure)
     shutting_out.require_new_keys_possible(folder.path)
     await try_new_certificates(folder, place)
     others = folder.places()

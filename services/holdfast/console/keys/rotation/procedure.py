@@ -8,7 +8,7 @@ from cyclopts import Parameter
 from holdfast.client.arguments import Timeout, Yes
 from holdfast.client.connection import Which
 from holdfast.client.terminal import report
-from holdfast.console.frame.endings import Refusal, Unchanged, agrees
+from holdfast.console.frame.endings import OnlyPlanned, Refusal, agrees
 from holdfast.console.keys import distribution
 from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.keys.rotation import plan, record, scope
@@ -74,7 +74,7 @@ async def carry_out(names: tuple[str, ...], what: What, how: How, which: Which) 
         _require_same(run, wanted)
         _show(run)
         if how.plan:
-            raise Unchanged
+            raise OnlyPlanned
         if begun is None:
             await run.permit(move=how.move_if_needed)
             if not (how.yes or await agrees("Replace them?")):
