@@ -23,27 +23,41 @@ validation:
 
 nav:
   - Overview: README.md
-  - Try:
+  - Guide:
+      - docs/concepts.md
       - Getting started: docs/getting-started.md
-      - docs/compose.md
-      - Words and alternatives: docs/words.md
-  - Install:
-      - docs/requirements.md
       - docs/install.md
-      - docs/packages.md
       - Fencing: docs/fencing.md
-      - Virtual nodes: docs/virtual-nodes.md
-      - docs/containers.md
-      - docs/manual-setup.md
-      - docs/security.md
-      - docs/uninstall.md
-  - Protect:
-      - A running service: docs/protect.md
-      - Finding its data: docs/protect-data.md
-      - A running virtual machine: docs/protect-guest.md
-      - docs/applications.md
-      - Stop protecting it: docs/unprotect.md
-      - Resources: docs/resources.md
+      - docs/notifications.md
+      - docs/protect.md
+      - docs/protect-guest.md
+      - Storage: docs/storage.md
+      - docs/operate.md
+      - docs/rehearse.md
+      - docs/backup.md
+      - docs/upgrading.md
+      - docs/disaster.md
+  - Troubleshooting:
+      - By symptom: docs/failures.md
+      - Storage and backups: docs/failures-storage.md
+      - Doctor and bug reports: docs/doctor.md
+  - Reference:
+      - docs/commands.md
+      - docs/configuration.md
+      - Installation:
+          - docs/requirements.md
+          - docs/packages.md
+          - docs/containers.md
+          - docs/compose.md
+          - docs/manual-setup.md
+          - Virtual nodes: docs/virtual-nodes.md
+          - docs/uninstall.md
+      - Services:
+          - docs/applications.md
+          - Finding their data: docs/protect-data.md
+          - Resources: docs/resources.md
+          - Policies: docs/policies.md
+          - Examples: docs/examples/README.md
       - Kinds:
           - address: shared/holdfast/kinds/address/README.md
           - command: shared/holdfast/kinds/command/README.md
@@ -57,52 +71,32 @@ nav:
           - vm: shared/holdfast/kinds/vm/README.md
           - volume: shared/holdfast/kinds/volume/README.md
       - Storage:
-          - Choose a driver: docs/storage.md
-          - Replicated volumes: docs/volumes.md
+          - docs/volumes.md
+          - A second site: docs/second-site.md
           - DRBD: docs/drbd.md
           - SAN: docs/shared-storage.md
           - NAS: docs/nas.md
-      - Policies: docs/policies.md
-      - Examples:
-          - All examples: docs/examples/README.md
-          - PostgreSQL: docs/postgresql.md
-  - Operate:
-      - docs/status.md
-      - docs/web.md
-      - Routine work: docs/operate.md
-      - docs/live-migration.md
-      - docs/rehearse.md
-      - docs/snapshots.md
-      - Nightly backup: docs/backup.md
-      - docs/restore.md
-      - Lost hosts and sites: docs/disaster.md
-      - A second site: docs/second-site.md
-      - docs/upgrading.md
-      - docs/distribution-upgrade.md
-      - docs/notifications.md
-      - docs/channels.md
-      - docs/networks.md
-      - Voters: docs/voters.md
-      - docs/keys.md
-      - Tuning: docs/tuning.md
-  - Repair:
-      - docs/failures.md
-      - docs/failures-storage.md
-      - Doctor and bug reports: docs/doctor.md
-      - docs/health.md
-  - Integrate:
-      - docs/scripts.md
-      - docs/subscribe.md
-      - docs/metrics.md
-      - docs/traces.md
-      - docs/own-kind.md
-  - Reference:
-      - docs/commands.md
-      - docs/configuration.md
-      - docs/events.md
-      - docs/rules.md
-      - docs/probes.md
-      - docs/causes.md
+      - Monitoring:
+          - docs/status.md
+          - docs/health.md
+          - docs/web.md
+          - docs/channels.md
+          - docs/rules.md
+          - docs/probes.md
+          - docs/causes.md
+      - The cluster:
+          - docs/networks.md
+          - Voters: docs/voters.md
+          - Tuning: docs/tuning.md
+          - docs/security.md
+          - docs/keys.md
+      - Integration:
+          - docs/scripts.md
+          - docs/subscribe.md
+          - docs/events.md
+          - docs/metrics.md
+          - docs/traces.md
+          - docs/own-kind.md
       - CHANGELOG.md
   - Design:
       - docs/architecture.md
@@ -118,7 +112,11 @@ nav:
       - docs/design/virtual-fencing.md
       - docs/design/disk-space.md
       - docs/design/packaging.md
+      - docs/design/protect.md
+      - docs/design/rehearsals.md
+      - docs/design/images.md
       - docs/design/disaster.md
+      - docs/design/old-versions.md
       - Services:
           - console: services/holdfast/console/DESIGN.md
           - failover_decider: services/holdfast/failover_decider/DESIGN.md

@@ -24,7 +24,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "telemetry": "",
         "audit": "",
         "web": "",
-        "unprotected": "former groups that a node has [yet to release](unprotect.md), by name",
+        "unprotected": "former groups that a node has [yet to release](protect.md), by name",
     },
     "Unprotected": {
         "nodes": "the nodes that are to release the service",

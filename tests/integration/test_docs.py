@@ -17,11 +17,22 @@ from nats.js.api import StreamConfig
 
 from holdfast.bus.streams import stream_settings
 from holdfast.clock import monotonic
-from tests.support.documents import DOCS, PAGES, ROOT, anchors, blocks, links, run_session
+from tests.support.documents import (
+    DOCS,
+    PAGES,
+    README,
+    ROOT,
+    TOUR,
+    anchors,
+    blocks,
+    examples,
+    links,
+    mismatch,
+    run_session,
+)
 from tests.support.nats import MakeServers
 
 SESSION_DEADLINE = 540.0
-STARTED = DOCS / "getting-started.md"
 ELSEWHERE = {"backup.md", "volumes.md"}
 """Pages whose commands have a test of their own."""
 
@@ -37,28 +48,17 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 
 @pytest.mark.timeout(600)
 def test_getting_started_is_one_session_that_works(folder: Path) -> None:
-    said = run_session(blocks(STARTED, "sh"), folder, deadline=SESSION_DEADLINE)
-    shown = {_shape(line) for line in said.splitlines()}
-    excerpt = [line for block in blocks(STARTED, "text") for line in block.splitlines()]
-    promised = [line for line in excerpt if line.startswith(("✓", "    ", "│ ✓"))]
-    assert len(promised) >= 8
-    missing = [line for line in promised if _shape(line) not in shown]
-    assert not missing, "the page shows what the demonstration does not print"
-
-
-def _shape(line: str) -> str:
-    """A line without what differs from run to run: figures, and the widths they give columns."""
-    line = re.sub(r"\(suspect .*\)", "(…)", line)
-    return " ".join(re.sub(r"\d+(\.\d+)?", "#", line).split())
+    commands = [one.command for one in examples(TOUR)]
+    session = run_session(commands, folder, deadline=SESSION_DEADLINE)
+    said = re.split(r"^--- block \d+\n", session, flags=re.MULTILINE)[1:]
+    quoted = [(one, said[commands.index(one.command)]) for one in examples(README)]
+    for one, output in [*zip(examples(TOUR), said, strict=True), *quoted]:
+        assert not mismatch(one.shown, output), f"$ {one.command}\n{output}"
 
 
 @pytest.mark.parametrize(
     "page",
-    [
-        page
-        for page in PAGES
-        if page != STARTED and page.name not in ELSEWHERE and blocks(page, "sh")
-    ],
+    [page for page in PAGES if page.name not in ELSEWHERE and blocks(page, "sh")],
     ids=lambda page: page.name,
 )
 def test_commands_of_other_pages_run_in_the_project_folder(page: Path, tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_commands_of_other_pages_run_in_the_project_folder(page: Path, tmp_path:
 
 
 def test_every_page_says_why_a_block_is_not_run() -> None:
-    languages = {"sh", "text", "toml", "python"}
+    languages = {"console", "sh", "text", "toml", "python", "yaml"}
     for page in PAGES:
         fences = re.findall(r"^ *```(.*)$", page.read_text("utf-8"), re.MULTILINE)
         assert set(fences[::2]) <= languages, page

@@ -7,11 +7,23 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
-PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+README = ROOT / "README.md"
+PAGES = [README, ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
 PAGES += [*sorted(DOCS.glob("*.md")), *sorted(DOCS.glob("evidence/*.md"))]
+TOUR = DOCS / "getting-started.md"
+ON_HOSTS = [
+    DOCS / f"{name}.md"
+    for name in (
+        *("install", "fencing", "notifications", "protect", "protect-guest", "storage"),
+        *("operate", "rehearse", "backup", "upgrading", "disaster"),
+    )
+]
+"""The pages whose examples the suite `guide` runs, in the guide's order."""
+PROMPT = re.compile(r"^(?:\$|(alpha|beta)#) ((?:.*\\\n)*.*)\n", re.MULTILINE)
 
 # A machine that runs tests may be busy, which `status` says with exit code 1.
 _PRELUDE = """
@@ -25,6 +37,44 @@ def blocks(page: Path, language: str) -> list[str]:
     text = page.read_text("utf-8")
     found = re.findall(rf"^( *)```{language}\n(.*?)^ *```$", text, re.MULTILINE | re.DOTALL)
     return [re.sub(rf"^{indent}", "", body, flags=re.MULTILINE) for indent, body in found]
+
+
+class Example(NamedTuple):
+    """A command of a `console` block. `machine` is None after the prompt `$`."""
+
+    machine: str | None
+    command: str
+    shown: str
+
+
+def examples(page: Path) -> Iterator[Example]:
+    """The commands of the page's `console` blocks, each with the output that follows it."""
+    for block in blocks(page, "console"):
+        before, *parts = PROMPT.split(block)
+        assert not before, f"{page.name} shows output without a command: {before}"
+        for machine, command, shown in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
+            yield Example(machine, re.sub(r" *\\\n *", " ", command), shown)
+
+
+def mismatch(shown: str, said: str) -> str | None:
+    """The first part of a page's output that the command did not print there, or None.
+
+    `...` stands for any text. Line breaks, table borders, ids and figures may differ.
+    """
+    pattern, printed = "", _shape(said)
+    for part in shown.split("..."):
+        pattern += re.escape(_shape(part))
+        if not re.match(pattern, printed):
+            return part
+        pattern += ".*"
+    return None if re.fullmatch(pattern.removesuffix(".*"), printed) else "(the end of the output)"
+
+
+def _shape(text: str) -> str:
+    text = re.sub(r"[\s\u2500-\u257f]+", " ", text)
+    text = re.sub(r"\b[0-9a-f]{8,}(-[0-9a-f]{4,})*\b", "#", text)
+    text = re.sub(r"\d+([-+.,:]\d+)*( ?(ms|s|min|bytes|B|[KMG]iB)\b)?", "#", text)
+    return text.replace(" ", "")
 
 
 def links(page: Path) -> Iterator[tuple[str, str]]:

@@ -38,7 +38,7 @@ METRICS = (
         (GROUP, KIND),
         "the leading decider",
         "duration of a move, from the last sign of life until the group is recorded as active; "
-        "of a [live migration](live-migration.md), its pause",
+        "of a [live migration](protect-guest.md#live-migration), its pause",
     ),
     Metric(
         "holdfast.moves",

@@ -20,6 +20,7 @@ ADDRESS, DISTANT_ADDRESS = f"10.9.{LAN}.10", f"10.9.{LAN}.110"
 OLD_CLUSTER_ACTS_WITHIN = 25.0
 """Seconds after their boot in which two old voters would have started the group."""
 _VALUES = OWN_VALUES | {
+    **manual.WITHOUT_MAIL,
     "fence_ipmilan,ip=10.1.9.4,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
     "10.1.0.": f"10.9.{LAN}.",
     " shop --to": f" {GROUP} --to",

@@ -4,6 +4,9 @@ import re
 
 from tests.support.documents import DOCS
 
+WITHOUT_MAIL = {" --mail ops@example.org --mail-server smtp.example.org": ""}
+"""Replacements in `holdfast init` of docs/install.md, for a site that has no mail server."""
+
 
 def command(page: str, start: str, replacements: dict[str, str] | None = None) -> str:
     """The first command in a block or in backticks of docs/`page` that begins with `start`.
@@ -11,7 +14,7 @@ def command(page: str, start: str, replacements: dict[str, str] | None = None) -
     `replacements` puts the site's own values in place of the example's. Each must apply.
     """
     text = re.sub(r" *\\\n *", " ", (DOCS / page).read_text("utf-8"))
-    found = re.search(rf"(?:^ *|`)({re.escape(start)}[^`\n]*)", text, re.MULTILINE)
+    found = re.search(rf"(?:^ *|^\w+# |`)({re.escape(start)}[^`\n]*)", text, re.MULTILINE)
     assert found, f"docs/{page} has no command that begins with {start!r}"
     line = found[1]
     for example, own in (replacements or {}).items():

@@ -38,8 +38,9 @@ def seat_operator(site, deb):
 
 
 def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
-    page = blocks(DOCS / "install.md", "text")[0].replace("\\\n", "")
-    for example, own in OWN_VALUES.items():
+    starts = ("apt-get", "holdfast init --name", "holdfast deploy --state", "holdfast protect")
+    page = "\n".join(manual.command("install.md", start) for start in starts)
+    for example, own in (OWN_VALUES | manual.WITHOUT_MAIL).items():
         page = page.replace(example, own)
     install, init, deploy, protect = page.splitlines()
     with opened(tmp_path) as site:
@@ -121,7 +122,7 @@ def program(place):
 
 
 def upgrade_debian(scenario, place, *, remove_python_early=False):
-    site, page = scenario.site, (DOCS / "distribution-upgrade.md")
+    site, page = scenario.site, (DOCS / "upgrading.md")
     drain, system, again, rehearse = (
         [line.strip().replace("beta", place.name) for line in one.splitlines()]
         for one in blocks(page, "text")

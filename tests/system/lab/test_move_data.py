@@ -1,7 +1,7 @@
 """`holdfast protect --move-data` on installed hosts, while a client writes.
 
 MOVE_MIB is the size of the database, and MOVE_RATE pgbench's transactions a second. With `-s` the
-first test prints the figures of docs/protect.md.
+first test prints the figures of docs/design/protect.md.
 """
 
 import os

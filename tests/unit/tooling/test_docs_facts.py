@@ -27,10 +27,7 @@ from tests.system.network.runs import read
 
 KINDS = ROOT / "shared/holdfast/kinds"
 SYSTEMD = DOCS / "examples/systemd"
-EXAMPLE, DATABASE = (
-    tomllib.loads((DOCS / f"examples/{name}.toml").read_text("utf-8"))
-    for name in ("cluster", "postgresql")
-)
+EXAMPLE = tomllib.loads((DOCS / "examples/cluster.toml").read_text("utf-8"))
 
 
 def test_the_reference_of_the_cluster_file_is_fresh() -> None:
@@ -66,7 +63,7 @@ FRAGMENTS += [
 
 @pytest.mark.parametrize(("page", "text"), [("examples/cluster.toml", ""), *FRAGMENTS])
 def test_cluster_files_and_fragments_are_accepted(page: str, text: str) -> None:
-    tree = _merged(DATABASE if page == "postgresql.md" else EXAMPLE, tomllib.loads(text))
+    tree = _merged(EXAMPLE, tomllib.loads(text))
     fitted = fit(tree, ClusterFile)
     assert fitted.problems == []
     assert problems(msgspec.convert(fitted.value, ClusterFile)) == []

@@ -127,9 +127,7 @@ def versions(evidence: Evidence) -> Iterator[Verdict]:
     for name, one in known.items():
         if one.former_python:
             text = f"Holdfast runs on Python {one.former_python}, which the system may remove"
-            problems.append(
-                Verdict("warn", text, "docs/distribution-upgrade.md has the steps", name)
-            )
+            problems.append(Verdict("warn", text, "docs/upgrading.md has the steps", name))
     for group, tried in evidence.running.tried.items() if evidence.running else ():
         problems += [Verdict("warn", f"in {group}, {text}", alike) for text in differing(tried)]
     few = Verdict("skip", "fewer than two places were examined")

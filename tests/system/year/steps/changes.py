@@ -118,9 +118,9 @@ def move_database(site: Site) -> None:
 
 
 def protect_database(site: Site, host: str) -> None:
-    """With the command of docs/postgresql.md. The other steps know the group as `database`."""
+    """With the command of docs/install.md. The other steps know the group as `database`."""
     address = {"10.0.0.10": ADDRESSES["database"]}
-    command = manual.command("postgresql.md", "holdfast protect", address)
+    command = manual.command("install.md", "holdfast protect", address)
     flags = "--group database --yes" + " --nodes alpha,beta" * site.model.third_host
     site.desk.run(f"ssh root@{site.machines[host].address()} {command} {flags}")
     site.reread()
