@@ -183,3 +183,8 @@ def storage_of(paths: Iterable[str]) -> dict[str, str]:
 def is_shared_storage(storage: str) -> bool:
     """Whether nodes for which `storage_of` says this see the same files."""
     return storage.partition(" ")[0] in _NETWORK
+
+
+def with_shared_storage(folders: Iterable[str]) -> list[str]:
+    """These folders, and those where the host has mounted shared storage. Raises OSError."""
+    return [*folders, *(one.point for one in read(host_table()) if is_shared_storage(one.type))]

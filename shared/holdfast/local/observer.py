@@ -23,6 +23,8 @@ SHARE, BURST = 0.005, 1.0
 MOST_FOLDERS, FILES_PER_FOLDER, MOST_READ, MOST_REMEMBERED = 512, 4, 512, 4096
 MOST_MARKED, MOST_PARENTS = 2000, 16
 _WRITES = fanotify.CLOSE_WRITE | fanotify.CREATE | fanotify.MOVED_TO
+Writes = dict[str, list[str]]
+"""By folder, the files that were written last. Each write makes a new list."""
 
 
 @dataclass(eq=False)
@@ -37,7 +39,7 @@ class Watch:
     """Files that may be configuration."""
     missed: bool = False
     """Events were lost."""
-    _written: dict[str, list[str]] = field(default_factory=dict)
+    _written: Writes = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def pids(self) -> set[int]:
@@ -58,11 +60,29 @@ class Watch:
                 else:
                     self.missed = True
 
+    def writes(self) -> Writes:
+        """The writes that were noted and not yet forgotten."""
+        with self._lock:
+            return dict(self._written)
+
+    def forget(self, writes: Writes) -> None:
+        """Drop a result of `writes`, except for the folders that were written again since."""
+        with self._lock:
+            self._written = {
+                folder: paths
+                for folder, paths in self._written.items()
+                if paths is not writes.get(folder)
+            }
+
     def take_data(self) -> set[str]:
         """The files with data that were written since the last call. May wait for a disk."""
-        with self._lock:
-            taken, self._written = self._written, {}
-        return {path for paths in taken.values() for path in paths if written.is_data(path)}
+        self.forget(writes := self.writes())
+        return data_among(writes)
+
+
+def data_among(writes: Writes) -> set[str]:
+    """The written files that hold data. May wait for a disk."""
+    return {path for paths in writes.values() for path in paths if written.is_data(path)}
 
 
 class Observer:

@@ -34,6 +34,7 @@ PAGE = adapted((ROOT / "docs/protect-data.md").read_text())
 def warnings(site, check):
     """What a check of the doctor says, unless it passes."""
     lines = json.loads(site.cluster.holdfast("doctor --json", within=180)[1])["lines"]
+    lines = [one for one in lines if "fanotify" not in one["text"]]  # these roots are overlays
     return " ".join(
         one["text"] for one in lines if one["check"] == check and one["result"] != "pass"
     )

@@ -62,8 +62,7 @@ class Observation:
     async def _files(self, known: Sequence[str], until: float) -> list[str]:
         if not self._watch.cgroups:
             return []
-        shared = [one.point for one in mounts.read() if mounts.is_shared_storage(one.type)]
-        self._watch.skip = skip = [*known, *shared]
+        self._watch.skip = skip = mounts.with_shared_storage(known)
         await asyncio.sleep(until - monotonic())
         held = (one.path for one in processes.files(self._watch.pids()) if one.nature == "data")
         files = {one for one in (*held, *self._watch.take_data()) if not below(one, skip)}

@@ -116,6 +116,8 @@ class GroupManager:
         """They work no more; what they started goes on."""
         self._ended = True
         await end(*self._tasks.values())
+        written = (actor.readiness.written for actor in self.actors.values())
+        await asyncio.gather(*(one.store_unreviewed() for one in written))
 
     def reconfigured(self) -> None:
         """The cluster file is another one now."""

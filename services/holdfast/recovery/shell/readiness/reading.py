@@ -76,7 +76,7 @@ class Observe(Task, frozen=True, kw_only=True):
 
 def read_files(paths: list[str], task: Task) -> Files:
     """Nothing on a volume or a file server is touched."""
-    avoided, digests, named = following(task.moving), {}, set[str]()
+    avoided, digests, named = mounts.with_shared_storage(task.moving), {}, set[str]()
     files = list(islice(file_trees.files(paths, avoided), MOST_FILES))
     sources = {path for path, _ in files}
     for path, real in files:
@@ -101,7 +101,7 @@ def read_files(paths: list[str], task: Task) -> Files:
 
 def find_data(task: FindData) -> dict[str, list[str]]:
     """What the services' users have changed since the start."""
-    fine, services = [*following(task.moving), *task.own], task.services
+    fine, services = [*mounts.with_shared_storage(task.moving), *task.own], task.services
     pids = {name: _pids(one.cgroups) for name, one in services.items()}
     pids = {name: one for name, one in pids.items() if not runs_containers(one)}
     ours = {pid for one in pids.values() for pid in one}
@@ -118,12 +118,6 @@ def find_data(task: FindData) -> dict[str, list[str]]:
         local = sorted(printable_part(path) for path in paths if not is_below(path, fine))
         found[name] = list({os.path.dirname(path): path for path in local}.values())[:MOST_FOUND]
     return found
-
-
-def following(moving: Sequence[str]) -> list[str]:
-    """The folders in which every node finds the same."""
-    table = mounts.read(mounts.host_table())
-    return [*moving, *(one.point for one in table if mounts.is_shared_storage(one.type))]
 
 
 def _pids(cgroups: list[str]) -> set[int]:

@@ -8,6 +8,8 @@ import asyncio
 import contextlib
 import logging
 import math
+import os
+import threading
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
@@ -19,10 +21,10 @@ from holdfast.kinds.adoptable import needs_its_data, with_command
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import unmounted
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import written
+from holdfast.local import mounts, written
 from holdfast.local.file_trees import is_below
 from holdfast.local.files import replace_durably
-from holdfast.local.observer import Observer, Watch
+from holdfast.local.observer import Observer, Watch, Writes, data_among
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader, reading
 from holdfast.recovery.shell.readiness.local_data import listed
@@ -33,9 +35,13 @@ REVIEW_EVERY = 20.0
 FIRST_SEARCH, SEARCH_EVERY, AFTER_LOST_EVENTS = 60.0, 3600.0, 600.0
 LISTING_SHARE = 0.005
 """The part of one processor that the lists of open files may take."""
+STORE_WITHIN = 1.0
+"""Seconds for which a slow disk may delay the end of recovery."""
 _RUNNING = ("starting", "recovering", "active")
 _OBSERVER = Observer()
 """One for all groups, since each would get the events of the whole host."""
+_STORING = threading.Lock()
+"""The thread of a cancelled review may still be writing the same file."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -46,6 +52,8 @@ class Seen(msgspec.Struct, frozen=True):
     """By resource and by the folder that would have to move, one file."""
     read: list[str] = []
     """Configuration files, or the folders of /etc that have them."""
+    unreviewed: dict[str, list[bytes]] = {}
+    """By resource, the files written between the last review and the end of recovery."""
 
 
 class WrittenData:
@@ -65,7 +73,10 @@ class WrittenData:
         self._watches: dict[str, Watch] = {}
         self._turn = asyncio.Lock()
         self._search_at, self._searched, self._list_at = math.inf, -math.inf, 0.0
-        self.seen = Seen()
+        self.seen = self._stored = Seen()
+        self._file: Path | None = None
+        self._ended = False
+        self._logged = ""
         self._found: dict[str, str] = {}
         self.known = not self._units
         """Whether an empty `found` means that there is nothing."""
@@ -74,6 +85,16 @@ class WrittenData:
     def found(self) -> dict[str, str]:
         """By resource, a sentence about its files, while the group runs here."""
         return self._found if self._phase() in _RUNNING else {}
+
+    @property
+    def unobserved(self) -> str:
+        """Why `found` may be incomplete; empty if the kernel reports the writes."""
+        if not _OBSERVER.problem or self._plan.moving is None or not self._judged():
+            return ""
+        return (
+            f"its writes cannot all be observed ({_OBSERVER.problem[:300]}), so data outside its "
+            "volumes may go unreported"
+        )
 
     async def run(self, file: Path, changed: Callable[[], Awaitable[None]]) -> None:
         """Until cancelled. `file` keeps what was seen. `changed` waits for another phase."""
@@ -85,15 +106,32 @@ class WrittenData:
             return
         with contextlib.suppress(OSError, msgspec.DecodeError):
             stored = await asyncio.to_thread(file.read_bytes)
-            self.seen = msgspec.json.decode(stored, type=Seen)
-        now, kept = "", self.seen
+            self.seen = self._stored = msgspec.json.decode(stored, type=Seen)
+        self._file = file
+        try:
+            await self._follow_phases(changed)
+        finally:
+            self._ended = True
+
+    async def store_unreviewed(self) -> None:
+        """After `run` has ended: leave the latest writes for the next start of recovery."""
+        unreviewed = {
+            name: [os.fsencode(path) for paths in writes.values() for path in paths]
+            for name, watch in self._judged().items()
+            if (writes := watch.writes())
+        }
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(STORE_WITHIN):
+                await self._store(
+                    Seen(self.seen.data, self.read(), self.seen.unreviewed | unreviewed)
+                )
+
+    async def _follow_phases(self, changed: Callable[[], Awaitable[None]]) -> None:
+        now = ""
         while True:
             before, now = now, self._phase()
             try:
                 await self._follow(now, steady=now == before)
-                if (seen := self.seen) != kept:
-                    await asyncio.to_thread(replace_durably, file, msgspec.json.encode(seen))
-                    kept = seen
             except Exception as error:  # a question must not end the service that holds the lease
                 _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             with contextlib.suppress(TimeoutError):
@@ -106,7 +144,7 @@ class WrittenData:
         self._search_at = self._list_at = 0.0
         try:
             async with asyncio.timeout(within):
-                await asyncio.shield(self._review())  # else the writes that it has taken are lost
+                await asyncio.shield(self._review())  # else its search is left out for an hour
         except Exception as error:  # as in `run`
             _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             return False
@@ -129,6 +167,8 @@ class WrittenData:
             # An actor with an earlier cluster file may have begun the watch.
             watch = self._watches.setdefault(name, watches.get(key) or Watch([]))
             watch.skip = skip
+            for path in self.seen.unreviewed.get(name, ()):
+                watch.note(os.fsdecode(path), wrote=True)
             watch.starting = phase != "active" or (watch.starting and not steady)
             if not watch.cgroups or (phase == "active" and not steady):
                 watch.cgroups = await family.of_daemons(unit.name)
@@ -136,6 +176,9 @@ class WrittenData:
             if phase not in _RUNNING:
                 del watches[key]
         await asyncio.to_thread(_OBSERVER.refresh)
+        before, self._logged = self._logged, self.unobserved
+        if self._logged not in ("", before):
+            _log.warning("group %s: %s", self._plan.group, self._logged)
         if phase == "active":
             self._search_at = min(self._search_at, clock.monotonic() + self._search_in())
             await self._review()
@@ -160,7 +203,11 @@ class WrittenData:
         if self._plan.moving is None or not self._watches:
             return
         async with self._turn:
-            await self._keep(await asyncio.to_thread(self._observed))
+            # The watches outlive this actor, and keep each write until its finding is stored.
+            writes = {name: watch.writes() for name, watch in self._judged().items()}
+            if await self._keep(await asyncio.to_thread(self._observed, writes)):
+                for name, reviewed in writes.items():
+                    self._watches[name].forget(reviewed)
             if clock.monotonic() >= self._search_at:
                 self._search_at, self._searched = math.inf, clock.monotonic()
                 await self._keep(await self._search())
@@ -168,13 +215,15 @@ class WrittenData:
     def _judged(self) -> dict[str, Watch]:
         return {n: watch for n, watch in self._watches.items() if needs_its_data(self._units[n])}
 
-    def _observed(self) -> dict[str, Iterable[str]]:
+    def _observed(self, writes: dict[str, Writes]) -> dict[str, Iterable[str]]:
         found, began = dict[str, Iterable[str]](), time.thread_time()
         lists = clock.monotonic() >= self._list_at
-        for name, watch in self._judged().items():
-            files, pids = watch.take_data(), watch.pids()
+        for name, noted in writes.items():
+            watch = self._watches[name]
+            files, pids = data_among(noted), watch.pids()
             if not reading.runs_containers(pids):
-                held = written.of_processes(pids if lists else (), reading.following(watch.skip))
+                skip = mounts.with_shared_storage(watch.skip)
+                held = written.of_processes(pids if lists else (), skip)
                 found[name] = files | {one.path for one in held if one.nature == "data"}
         if lists:
             self._list_at = clock.monotonic() + (time.thread_time() - began) / LISTING_SHARE
@@ -196,14 +245,33 @@ class WrittenData:
         task = FindData(moving=moving, own=own, services=services)
         return {**await reader.run(task, dict[str, list[str]])} if services else {}
 
-    async def _keep(self, new: dict[str, Iterable[str]]) -> None:
+    async def _keep(self, new: dict[str, Iterable[str]]) -> bool:
+        """Report and store these files. Returns whether the next actor would find them stored."""
         data = await asyncio.to_thread(self._merged, new)
+        if self._ended:  # a review for `holdfast try` can outlast `run`
+            return False
         self._found = {
             name: with_command(listed([*files.values()]), self._units[name].name, [*files])
             for name, files in data.items()
         }
         self.known, self.seen = True, Seen(data, self.read())
         self._changed()
+        return await self._store(self.seen) and not self._ended
+
+    async def _store(self, seen: Seen) -> bool:
+        def write(file: Path) -> None:
+            with _STORING:
+                replace_durably(file, msgspec.json.encode(seen))
+
+        if self._file is not None and seen != self._stored:
+            try:
+                await asyncio.to_thread(write, self._file)
+                self._stored = seen
+            except OSError as error:
+                _log.warning(
+                    "group %s: its written files are not stored: %s", self._plan.group, error
+                )
+        return seen == self._stored
 
     def _merged(self, new: dict[str, Iterable[str]]) -> dict[str, dict[str, str]]:
         found = {}
