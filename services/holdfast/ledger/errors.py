@@ -1,6 +1,5 @@
 """Why a ledger refuses to start or to write: each error names the place and the cure."""
 
-EXIT_USAGE = 2
 EXIT_LOCKED = 3
 EXIT_STALE_EPOCH = 4
 EXIT_CORRUPT = 5

@@ -18,7 +18,6 @@ WORKLOADS = Path("/run/workloads/socket")
 SERVICES = ("monitor", "storage_replication", "failover_decider")
 """Those that may join; recovery is the host's own."""
 MAX_REQUEST = 64 * 1024
-MAX_CODE = 255
 
 
 class BadRequest(Exception):
