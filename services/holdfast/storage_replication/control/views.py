@@ -4,7 +4,8 @@ from typing import Literal
 
 import msgspec
 
-from holdfast.storage_replication.control.messages import Done, Order
+from holdfast.storage_replication.control.messages import Order
+from holdfast.storage_replication.control.reports import Done
 
 VIEWS_SINCE = 2
 """The least `State.version` that takes a `ViewOrder`."""

@@ -1,4 +1,4 @@
-"""A member's current role, its changes of role, and the engine's requests to the service."""
+"""A member's current role, its changes of role, and the engine's reports to the service."""
 
 import asyncio
 import errno
@@ -13,9 +13,7 @@ from typing import NamedTuple
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import (
-    Answer,
     Arrival,
-    Ask,
     DataPathEvent,
     Member,
     Message,
@@ -26,6 +24,7 @@ from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.dialer import Dialer
 from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.data_path.nbd_listener import NbdListener
+from holdfast.storage_replication.data_path.set_changes import SetChangeRequests
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine import handshake
 from holdfast.storage_replication.engine.changes import Growth
@@ -47,57 +46,6 @@ from holdfast.storage_replication.engine.waiting import WaitingExport
 TICK = 0.1
 """Seconds."""
 _log = logging.getLogger("holdfast.volume")
-
-
-class SetChangeRequest(NamedTuple):
-    """Of the engine; asked anew, it has another ticket."""
-
-    number: int
-    primary: Primary
-    counts: bool
-    ticket: int
-
-
-class SetChangeRequests:
-    """The last one about each member.
-
-    Tickets begin anew with each primary, numbers rise over all of this boot: so the answer to a
-    question of an earlier role, or process, is never taken for one of this.
-    """
-
-    def __init__(self, send: Callable[[Message], None]) -> None:
-        self._send = send
-        self._asked = int(clock.monotonic() * 1000)
-        self._open: dict[str, SetChangeRequest] = {}
-
-    def ask(self, primary: Primary, member: str, counts: bool, ticket: int) -> None:
-        """Perhaps nobody hears it: it is asked again."""
-        self._asked += 1
-        self._open[member] = SetChangeRequest(self._asked, primary, counts, ticket)
-        self._send(
-            Ask(
-                ask=self._asked,
-                epoch=primary.disk.superblock.epoch,
-                member=member,
-                change="take_in" if counts else "take_out",
-                asynchronous=primary.members.peers[member].lag is not None,
-                instance=primary.members.peers[member].instance,
-            )
-        )
-
-    def answered(self, answer: Answer) -> None:
-        """By the service; heeded if it is about what was asked last of that member."""
-        for member, (number, primary, counts, ticket) in self._open.items():
-            if number == answer.ask:
-                if answer.agreed:
-                    primary.members.agreed(member, counts, ticket)
-                else:
-                    primary.members.refused(member, ticket, answer.reason)
-                return
-
-    def forget(self) -> None:
-        """The role has ended: whatever is answered now is for nobody."""
-        self._open.clear()
 
 
 class NotNow(HoldfastError):
