@@ -34,7 +34,7 @@ from holdfast.failover_decider.core.messages import (
 )
 from holdfast.failover_decider.core.nodes.leadership import votes
 from holdfast.failover_decider.core.rules.planned import open_windows, stopped_by_operator
-from holdfast.failover_decider.core.state import initial
+from holdfast.failover_decider.core.state import State, initial
 from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
 from holdfast.failover_decider.shell import owed_events, pace, publisher, rescues
@@ -80,21 +80,8 @@ class Decider:
 
     def __init__(self, runtime: Runtime) -> None:
         self._rt = runtime
-        self._state = initial(
-            runtime.cluster,
-            runtime.timing,
-            runtime.place,
-            runtime.boot,
-            clock.monotonic(),
-            runtime.configuration,
-        )
         self._rebuilt = rebuilt(runtime.secrets)
-        self._state = replace(
-            self._state,
-            may_lead_until=0.0,
-            rebuilt_at=self._rebuilt.epoch or UNSET,
-            rebuilt_on=self._rebuilt.owners or UNSET,
-        )
+        self._state = self._initial_state()
         self._records: dict[str, RecordSeen] = {}
         """The newest of each group, also of those that the cluster file does not have."""
         self._record_again_at = 0.0
@@ -118,23 +105,7 @@ class Decider:
             report=self._signal_inputs,
         )
         memory = BucketMemory(runtime.state)
-        self._voter = Voter(
-            runtime.bus,
-            runtime.place,
-            runtime.state,
-            runtime.timing,
-            electorate(*runtime.cluster.cluster.voter_lists()),
-            self.feed,
-            runtime.rejects.reject,
-            lambda: memory.known,
-            DuplicateDetector(
-                runtime.bus,
-                runtime.place,
-                runtime.boot,
-                runtime.timing.ttl,
-                self._signal_duplicate_voter,
-            ),
-        )
+        self._voter = self._new_voter(memory)
         self._distrust = Distrust(runtime.state, lambda: runtime.cluster, self.feed)
         self._voter.distrusted = self._distrust.held
         voters = len(runtime.cluster.cluster.voters)
@@ -162,6 +133,31 @@ class Decider:
             self._effects.answers,
             self._effects.preflight,
             self._configurations,
+        )
+
+    def _initial_state(self) -> State:
+        rt = self._rt
+        return replace(
+            initial(rt.cluster, rt.timing, rt.place, rt.boot, clock.monotonic(), rt.configuration),
+            may_lead_until=0.0,
+            rebuilt_at=self._rebuilt.epoch or UNSET,
+            rebuilt_on=self._rebuilt.owners or UNSET,
+        )
+
+    def _new_voter(self, memory: BucketMemory) -> Voter:
+        rt = self._rt
+        return Voter(
+            rt.bus,
+            rt.place,
+            rt.state,
+            rt.timing,
+            electorate(*rt.cluster.cluster.voter_lists()),
+            self.feed,
+            rt.rejects.reject,
+            lambda: memory.known,
+            DuplicateDetector(
+                rt.bus, rt.place, rt.boot, rt.timing.ttl, self._signal_duplicate_voter
+            ),
         )
 
     async def run(self) -> None:

@@ -110,19 +110,7 @@ def _take_in(step: Step, happened: Input) -> None:
             liveness.on_pulse(step, happened.pulse)
             step.state = sites.heard(step.state, happened.pulse)
         case Tick():
-            leadership.on_tick(step)
-            liveness.on_tick(step)
-            watchdog.on_tick(step)
-            fencing.on_tick(step)
-            alarms.report_duplicates(step)
-            device_checks.on_tick(step)
-            if step.state.leading:
-                quorum.on_tick(step)
-                monitors.on_tick(step)
-                overrides.on_tick(step)
-                overrides.suspend_recovery(step)
-                quarantine.on_tick(step)
-                alarms.review_redundancy(step)
+            _on_tick(step)
         case VoteReceived(vote):
             quorum.on_vote(step, vote)
             leadership.on_vote(step, vote)
@@ -150,12 +138,6 @@ def _take_in(step: Step, happened: Input) -> None:
             ordering_phase.on_order_answered(step, happened)
         case PreflightDone():
             preflight.on_preflight_done(step, happened)
-        case FenceAsked():
-            fence.on_fence_asked(step, happened)
-        case GroupAsked():
-            groups.on_group_asked(step, happened)
-        case OverrideAsked():
-            marks.on_override_asked(step, happened)
         case OverridesSeen():
             overrides.on_seen(step, happened)
         case OverridesWritten():
@@ -163,8 +145,6 @@ def _take_in(step: Step, happened: Input) -> None:
             overrides.suspend_recovery(step)
         case Windows(open_now):
             step.set_windows(open_now)
-        case ScheduleAsked():
-            scheduled.on_asked(step, happened)
         case WallTime(seconds):
             scheduled.on_wall_time(step, seconds)
         case Configured():
@@ -173,6 +153,38 @@ def _take_in(step: Step, happened: Input) -> None:
             leadership.on_recording(step, possible, unlogged)
         case RescuesChecked(lasts):
             leadership.on_rescues_checked(step, lasts)
+        case _:
+            _on_request(step, happened)
+
+
+def _on_tick(step: Step) -> None:
+    leadership.on_tick(step)
+    liveness.on_tick(step)
+    watchdog.on_tick(step)
+    fencing.on_tick(step)
+    alarms.report_duplicates(step)
+    device_checks.on_tick(step)
+    if step.state.leading:
+        quorum.on_tick(step)
+        monitors.on_tick(step)
+        overrides.on_tick(step)
+        overrides.suspend_recovery(step)
+        quarantine.on_tick(step)
+        alarms.review_redundancy(step)
+
+
+def _on_request(
+    step: Step, happened: FenceAsked | GroupAsked | OverrideAsked | ScheduleAsked | LeadAsked
+) -> None:
+    match happened:
+        case FenceAsked():
+            fence.on_fence_asked(step, happened)
+        case GroupAsked():
+            groups.on_group_asked(step, happened)
+        case OverrideAsked():
+            marks.on_override_asked(step, happened)
+        case ScheduleAsked():
+            scheduled.on_asked(step, happened)
         case LeadAsked(request):
             leadership.on_lead_asked(step, request)
         case _:
