@@ -21,7 +21,7 @@ from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, U
 from holdfast.local import netlink
 from holdfast.local.netlink import Address, Link
 from holdfast.local.stopping import end
-from holdfast.recovery.service import Reconnections
+from holdfast.recovery.shell.signals import Reconnections
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer
 from tests.support.network_namespace import neighbours, present

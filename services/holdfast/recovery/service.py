@@ -3,7 +3,6 @@
 import asyncio
 import logging
 import os
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Literal
 
@@ -27,7 +26,6 @@ from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.domains import Domains
 from holdfast.recovery.shell.emitter import Emitter
-from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.groups.builder import Builder
 from holdfast.recovery.shell.groups.manager import GroupManager
 from holdfast.recovery.shell.journal import Journal
@@ -42,6 +40,7 @@ from holdfast.recovery.shell.rehearsals.manager import Rehearsals
 from holdfast.recovery.shell.releases import Releases
 from holdfast.recovery.shell.reporter import Reporter
 from holdfast.recovery.shell.roles import Roles
+from holdfast.recovery.shell.signals import Failures, Reconnections
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -49,7 +48,6 @@ from holdfast.wire import (
     Order,
     OrderReply,
     Pulse,
-    SignalSummary,
     Suspend,
 )
 from holdfast.wire.behaviour import Production
@@ -61,32 +59,7 @@ from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
 
 LOST = "no majority of voters renewed the lease in time, or it was taken away"
-PULSE_LASTS = 30.0
-"""Seconds for which the signals of a service that has fallen silent still explain a failure."""
 _log = logging.getLogger("holdfast.recovery")
-
-
-class Reconnections:
-    """`back` is called for a place that was not heard for `silence` seconds, and is now."""
-
-    def __init__(self, silence: float, back: Callable[[], None]) -> None:
-        self._silence, self._back = silence, back
-        self._voted: dict[str, float] = {}
-        self._missed: set[str] = set()
-
-    def voted(self, voter: str, now: float) -> None:
-        """A witness is heard by its votes alone."""
-        last, self._voted[voter] = self._voted.get(voter), now
-        if last is None or now - last >= self._silence:
-            self._back()
-
-    def monitored(self, pulse: MonitorPulse) -> None:
-        """This node's monitor names the hosts that it does not hear, voters or not."""
-        if pulse.service == "monitor":
-            missed = {signal.node for signal in pulse.signals} - {pulse.node}
-            if self._missed - missed:
-                self._back()
-            self._missed = missed
 
 
 class NotANode(HoldfastError):
@@ -124,8 +97,6 @@ class Recovery:
         self._ancestry = AncestryTracker(self._dead_man, journal.logs)
         self._starting = 0
         self._reviews = False
-        self._pulses: dict[str, MonitorPulse] = {}
-        """The last one of each observing service of this node."""
         self._booting = Booting()
         self._last_pet: asyncio.TimerHandle | None = None
         config = rt.cluster.nodes[rt.place].watchdog
@@ -134,24 +105,7 @@ class Recovery:
             (config and config.timeout) or longest_watchdog(rt.cluster),
             lambda: config is not None and os.path.exists(config.device),
         )
-        self._lease = LeaseHolder(
-            node=rt.place,
-            boot=rt.boot,
-            electorate=electorate(*rt.cluster.cluster.voter_lists()),
-            timing=rt.timing,
-            paths=rt.paths,
-            reject=lambda subject, why: rt.rejects.reject(subject, "forged", why),
-            journal=journal,
-            dead_man=self._dead_man,
-            polled=self._lease_polled,
-            changed=self._lease_changed,
-            maintenance=self._maintenance,
-        )
-        if rt.telemetry is not None:
-            lease = self._lease
-            rt.telemetry.gauge(
-                "holdfast.lease.left", "s", lambda: max(0.0, lease.valid_until - monotonic())
-            )
+        self._lease = self._new_lease(journal)
         self._emitter = Emitter(
             rt.outbox.emit, lambda kind, why: rt.rejects.reject(self._subject, kind, why)
         )
@@ -174,6 +128,7 @@ class Recovery:
         self._groups = GroupManager(rt, journal, builder, lambda: self._lease.tenure.held)
         self._actors = self._reporter.actors = self._groups.actors
         self._leaving = Leaving(rt, self._actors, self._emitter.emit, self._reporter.changed.set)
+        self._failures = Failures(rt, self._actors, self._lease, self._maintenance, self._leaving)
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, lambda: self._lease.tenure.held, self._emitter)
@@ -184,6 +139,27 @@ class Recovery:
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()
+
+    def _new_lease(self, journal: Journal) -> LeaseHolder:
+        rt = self._rt
+        lease = LeaseHolder(
+            node=rt.place,
+            boot=rt.boot,
+            electorate=electorate(*rt.cluster.cluster.voter_lists()),
+            timing=rt.timing,
+            paths=rt.paths,
+            reject=lambda subject, why: rt.rejects.reject(subject, "forged", why),
+            journal=journal,
+            dead_man=self._dead_man,
+            polled=self._lease_polled,
+            changed=self._lease_changed,
+            maintenance=self._maintenance,
+        )
+        if rt.telemetry is not None:
+            rt.telemetry.gauge(
+                "holdfast.lease.left", "s", lambda: max(0.0, lease.valid_until - monotonic())
+            )
+        return lease
 
     async def run(self) -> None:
         """Work until stopping."""
@@ -342,31 +318,7 @@ class Recovery:
             self._reporter.turns.heard_other(monotonic())
         self._reconnections.monitored(pulse)
         self._rehearsals.heard(pulse.signals)
-        recent = {n: one for n, one in self._pulses.items() if pulse.now - one.now < PULSE_LASTS}
-        self._pulses = recent | {pulse.service: pulse}
-        signals = tuple(signal for one in self._pulses.values() for signal in one.signals)
-        for each in self._actors.values():
-            each.signals = signals
-            if each.state.unwell():
-                self._rt.spawn(each.notice_repairs(), "notice repairs")
-        for signal in pulse.signals:
-            kind, _, rest = signal.entity.partition("/")
-            actor = self._actors.get(rest.partition("/")[0])
-            if actor is None or self._ignored(actor, signal):
-                continue
-            if kind == "resource" and signal.state is Health.FAILED:
-                self._rt.spawn(self._on_failure(actor, signal), "heed a failure")
-
-    async def _on_failure(self, actor: Actor, signal: SignalSummary) -> None:
-        received = await actor.confirmed(signal)
-        if await self._leaving.explains_a_failure() or received is None:
-            return
-        if not self._ignored(actor, signal):  # maintenance may have begun during the recheck
-            actor.offer(received)
-
-    def _ignored(self, actor: Actor, signal: SignalSummary) -> bool:
-        group, lease_until = actor.plan.group, self._lease.valid_until
-        return self._maintenance.ignores(group, signal, monotonic(), lease_until)
+        self._failures.heard(pulse)
 
     def _record_lapse(self) -> None:
         """After a stall, systemd may end this service before it has noticed the lease's end."""

@@ -30,6 +30,7 @@ from holdfast.recovery.core.messages import Journal as StoreState
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.emitter import Emitter
+from holdfast.recovery.shell.groups import reports
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.recheck import Recheck
 from holdfast.recovery.shell.journal import Journal, JournalError
@@ -54,11 +55,6 @@ RESUMED_WITHIN = 2.0
 HOLD_REPLY = 0.6
 """Seconds; more than the decider waits before it repeats an order, and less than for the reply."""
 ANSWERED_WITHIN = 0.25
-KILL_REPORTED_FOR = 86_400.0
-MOST_LOCAL_DATA = 2
-"""Resources that a report names: the pulse of 64 groups must fit one message."""
-MAX_LEFT = 64
-"""Names in a report."""
 _log = logging.getLogger("holdfast.recovery")
 Answer = asyncio.Future[OrderReply]
 
@@ -225,36 +221,9 @@ class Actor:
         basis = state, self._problem, executor.slow, executor.transfer, self.readiness.basis()
         timed = state.kill or state.failing()
         if timed or self._reported is None or self._reported[0] != basis:
-            self._reported = basis, self._report()
+            report = reports.of_group(self.plan, state, executor, self.readiness, self._problem)
+            self._reported = basis, report
         return self._reported[1]
-
-    def _report(self) -> GroupReport:
-        state, kill, arrival = self.state, self.state.kill, self.state.held_arrival()
-        why, withheld = causes.report(state, clock.monotonic())
-        given_up = ", ".join(state.unrestored)[:800] if state.phase == "active" else ""
-        given_up = given_up and f"recovery has stopped trying to restore {given_up}"
-        return GroupReport(
-            group=self.plan.group,
-            epoch=state.epoch,
-            state="unknown" if self._problem else state.phase,
-            reason=self._problem or self._executor.slow or why or state.reason or given_up,
-            event=state.event,
-            incident=state.incident,
-            left=self._left(),
-            unable=self.readiness.unable,
-            obstacle=self.readiness.obstacle,
-            local_data=dict(list(self.readiness.local_data.items())[:MOST_LOCAL_DATA]),
-            differs=self.readiness.differs,
-            resumable=state.phase == "stopped" and state.resumable,
-            unmanaged=list(state.unmanaged),
-            unrestored=list(state.unrestored),
-            diagnosed=state.diagnosed,
-            withheld=withheld,
-            rehearsal=self.readiness.rehearsal or msgspec.UNSET,
-            kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
-            arrival=arrival.move if arrival else msgspec.UNSET,
-            transfer=self._executor.transfer or msgspec.UNSET,
-        )
 
     async def preflight(self, asked: PreflightRequest) -> PreflightReply:
         """Whether this node could run the group, or stop what it runs of it; seen just now."""
@@ -281,35 +250,15 @@ class Actor:
         while self.state.phase == phase:
             await self._changes.wait()
 
-    def _left(self) -> list[str]:
-        """What of the retired resources was not seen to be stopped."""
-        retired, resource = sorted(self.plan.retired), self.state.resource
-        return [name for name in retired if resource(name).state != "stopped"][:MAX_LEFT]
-
     def watched(self) -> list[WatchedResource]:
         """The resources the monitor must observe: what ends as it was asked to has not failed."""
         if self._watched[0] is not self.state:  # asked of every group at each change of any
-            self._watched = self.state, self._running()
+            self._watched = self.state, reports.running(self.plan, self.state)
         return self._watched[1]
 
     def throttle(self) -> int:
         """The percentage of its processor time that a migration takes from the guest."""
         return self._executor.throttle
-
-    def _running(self) -> list[WatchedResource]:
-        if self.state.phase == "stopping" and not self.state.sending():
-            return []
-        return [
-            WatchedResource(
-                group=self.plan.group,
-                resource=name,
-                instance=known.instance,
-                pid=known.pid,
-                epoch=self.state.epoch,
-            )
-            for name, known in self.state.resources.items()
-            if known.state == "running"
-        ]
 
     def processes(self) -> list[WatchedProcesses]:
         """Where the monitor finds the processes of the watched resources that have any."""
