@@ -16,7 +16,7 @@ from holdfast.client.findings import degradations
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.config import copies
-from holdfast.console.deploy import bundle, cluster_file, installer, remote, wheels
+from holdfast.console.deploy import bundle, cluster_file, installer, releases, remote, wheels
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.drivers import driver_for, side_by_side
 from holdfast.console.deploy.flags import Fencing
@@ -317,17 +317,17 @@ async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch
 
 
 def test_a_release_is_not_installed_into_the_reserve_of_the_disk(tmp_path, monkeypatch):
-    monkeypatch.setattr(installer, "RELEASES", tmp_path / "releases")
+    monkeypatch.setattr(releases, "RELEASES", tmp_path / "releases")
     only_reserve_left(monkeypatch, tmp_path)
     package = wheels.Package(release="new", wheel="", constraints="", wheels={})
     with pytest.raises(Failed, match=r"needs 300 MiB .* reserve"):
-        installer.install(package, "new", host=True)
-    assert not list(installer.RELEASES.iterdir())
-    earlier = installer.RELEASES / "earlier"
+        releases.install(package, "new", host=True)
+    assert not list(releases.RELEASES.iterdir())
+    earlier = releases.RELEASES / "earlier"
     (earlier / "bin").mkdir(parents=True)
     (earlier / "bin/python").symlink_to(shutil.which("true"))
     (earlier / "complete").touch()
-    installer.install(package, "earlier", host=True)  # going back needs no room
+    releases.install(package, "earlier", host=True)  # going back needs no room
 
 
 @pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")

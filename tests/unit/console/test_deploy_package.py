@@ -5,7 +5,7 @@ from importlib.metadata import version
 
 import pytest
 
-from holdfast.console.deploy import drivers, installer, prerequisites, wheels
+from holdfast.console.deploy import drivers, prerequisites, releases, wheels
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, Systemd
 from holdfast.console.deploy.machine import RELEASES
@@ -36,7 +36,7 @@ class Steps:
         self.installed = None
 
     async def run(self, step, *arguments):
-        if step is installer.install:
+        if step is releases.install:
             self.installed = set(arguments[0]["wheels"])
 
 

@@ -10,7 +10,7 @@ from typing import Protocol, TypeVar
 
 from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
-from holdfast.console.deploy import containers, installer, prerequisites, wheels
+from holdfast.console.deploy import containers, installer, prerequisites, releases, wheels
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import PACKAGED_WHEELS, RELEASES
@@ -21,7 +21,7 @@ from holdfast.errors import HoldfastError
 from holdfast.structs import replace
 
 T = TypeVar("T")
-OWN_WHEELS = Path(sys.prefix, installer.KEPT_WHEELS)
+OWN_WHEELS = Path(sys.prefix, releases.KEPT_WHEELS)
 
 
 @dataclass
@@ -129,7 +129,7 @@ class Systemd:
             raise HoldfastError(problem, place=place.name, cure=cure)
         fit = (one for one in found["releases"] if str(RELEASES / one) not in self._unfit(found))
         if not any(one.startswith(package["release"]) for one in fit):
-            await place.remote.run(installer.require_python, list(package["wheels"]))
+            await place.remote.run(releases.require_python, list(package["wheels"]))
 
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The environment that the place is to run, installed if need be."""
@@ -150,7 +150,7 @@ class Systemd:
         if release not in found["releases"]:
             report(f"{place.name}: installing {package['release']}")
             needed = wheels.for_python(package, python)
-            await place.remote.run(installer.install, needed, release, host)
+            await place.remote.run(releases.install, needed, release, host)
         return str(RELEASES / release)
 
     def _stays(self, found: Found, *, upgrade: bool) -> bool:

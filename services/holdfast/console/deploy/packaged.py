@@ -8,7 +8,7 @@ import contextlib
 import sys
 from pathlib import Path
 
-from holdfast.console.deploy import installer, wheels
+from holdfast.console.deploy import releases, wheels
 from holdfast.console.deploy.machine import (
     COMMAND,
     PACKAGED,
@@ -30,11 +30,11 @@ def configure() -> None:
     python, package = this_python(), wheels.read(PACKAGED_WHEELS)
     unfit = [str(one.parent) for one in RELEASES.glob("*/complete") if not _fits(one.parent)]
     release = wheels.release_name(package, python, host=True, unfit=unfit)
-    installer.install(wheels.for_python(package, python), release, host=True)
+    releases.install(wheels.for_python(package, python), release, host=True)
     _link(PACKAGED, RELEASES / release / "bin")
     if _is_ours(COMMAND):  # first on the path, and `upgrade` needs the new version's command
         _link(COMMAND, RELEASES / release / "bin/holdfast")
-    installer.prune()
+    releases.prune()
 
 
 def remove() -> None:
@@ -46,7 +46,7 @@ def remove() -> None:
         )
     for link in filter(_is_ours, (PACKAGED, COMMAND)):
         link.unlink()
-    installer.prune(kept=0)
+    releases.prune(kept=0)
     with contextlib.suppress(OSError):  # a process still uses a release
         RELEASES.rmdir()
 

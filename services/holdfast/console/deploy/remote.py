@@ -18,6 +18,7 @@ from holdfast.console.deploy import (
     key_steps,
     machine,
     project,
+    releases,
     steps,
     wheels,
 )
@@ -28,7 +29,8 @@ from holdfast.local import machine as local_machine
 WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
 MODULES = (
     *(files, disk_reserve, local_machine),
-    *(machine, wheels, key_steps, steps, installer, engine, project, containers, disaster_steps),
+    *(machine, wheels, key_steps, steps, releases, installer),
+    *(engine, project, containers, disaster_steps),
 )
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
