@@ -229,10 +229,10 @@ class ComposeStage:
         program = ["python", "-m", "holdfast.ledger.neighbour", "--pid", str(pid), "--url", url]
         return ["docker", "exec", "--interactive", self._containers[host], *program]
 
-    async def kill_ledger(self, pid: int) -> None:
+    async def kill_ledger(self, pid: int) -> bool:
         """SIGKILL; `pid` is one of alpha's PID namespace. Raises HoldfastError."""
-        kill = ["sh", "-c", 'kill -KILL "$1"', "sh", str(pid)]
-        await self._engine.docker("exec", self._containers["alpha"], *kill)
+        kill = ["sh", "-c", 'kill -KILL "$1" && echo killed || [ ! -e "/proc/$1" ]', "sh", str(pid)]
+        return "killed" in await self._engine.docker("exec", self._containers["alpha"], *kill)
 
     async def kill_host(self, name: str) -> None:
         """All containers of the host at once. Raises DemoFailed if one lives on."""

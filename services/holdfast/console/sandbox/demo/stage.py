@@ -44,8 +44,8 @@ class Stage(Protocol):
         """The command that starves the ledger's process on a host, until its input closes."""
         ...
 
-    async def kill_ledger(self, pid: int) -> None:
-        """SIGKILL for the ledger's process on the host that runs it."""
+    async def kill_ledger(self, pid: int) -> bool:
+        """SIGKILL for the ledger's process on alpha. False if that process has ended already."""
 
     async def kill_host(self, name: str) -> None:
         """Everything on the host is gone at once."""
@@ -89,8 +89,12 @@ class LocalStage:
         program = [sys.executable, "-m", "holdfast.ledger.neighbour"]
         return [*program, "--pid", str(pid), "--url", self.url]
 
-    async def kill_ledger(self, pid: int) -> None:
-        os.kill(pid, signal.SIGKILL)
+    async def kill_ledger(self, pid: int) -> bool:
+        try:
+            os.kill(pid, signal.SIGKILL)
+        except ProcessLookupError:
+            return False
+        return True
 
     async def kill_host(self, name: str) -> None:
         await self.cluster.place(name).kill()

@@ -25,6 +25,7 @@ SETTLE_TIMEOUT = 60.0
 ACT_TIMEOUT = 45.0
 COMMAND_TIMEOUT = 45.0
 POLL = 0.2
+KILL_TRIES = 3
 OUTAGES_DIFFER = 1.5
 """Seconds: checks pass a little after the ledger answers, and the client has its own time-outs."""
 WRITES_BEFORE = 20
@@ -79,6 +80,11 @@ def in_sync(status: dict[str, Any]) -> bool:
     """Whether both copies are heard and have everything, as the deciders' leader sees them."""
     heard = [copy["pulse"]["standing"] for copy in status["volumes"] if copy["heard"]]
     return heard == ["in_sync", "in_sync"]
+
+
+def _runs(status: dict[str, Any]) -> bool:
+    (group,) = status["groups"]
+    return bool(group["phase"] == group["reported"] == "active")
 
 
 class Screen(Protocol):
@@ -137,11 +143,15 @@ class Story:
             self._screen.step("alpha runs the ledger, and the witness leads, as on most days")
             await self._lead("witness")
 
-    async def _on_alpha(self) -> None:
-        """It starts elsewhere if alpha is heard too late, as on a busy machine."""
-        status = await self._until(lambda status: self._owner(status)[1] == "active")
-        if self._owner(status)[0] == "alpha":
-            return
+    async def _on_alpha(self) -> int:
+        """Have the ledger run on alpha, and return its epoch. A busy alpha may have lost it."""
+        status = await self._until(_runs)
+        if self._owner(status)[0] != "alpha":
+            await self._move_to_alpha()
+            status = await self._until(_runs)
+        return int(status["groups"][0]["epoch"])
+
+    async def _move_to_alpha(self) -> None:
         await self._until(in_sync)
         command = self._stage.holdfast("switchover", "ledger", "--to", "alpha")
         code, result = await run(command, timeout=SETTLE_TIMEOUT)
@@ -164,13 +174,7 @@ class Story:
 
     async def _kill_the_ledger(self) -> None:
         self._screen.step("killing the ledger's process (SIGKILL)")
-        since = len(self._watcher.seen)
-        started = is_event("resource_started", resource="web", node="alpha")
-        await self._watcher.wait_for("the ledger's start", started, since=0, timeout=10)
-        pid = self._ledger_pid("alpha")
-        await self._observer.mark("ledger killed")
-        began = time.monotonic()
-        await self._stage.kill_ledger(pid)
+        since, began = await self._kill_on_alpha()
         recovered = await self._watcher.wait_for(
             "local recovery", is_event("recovery_succeeded"), since=since, timeout=ACT_TIMEOUT
         )
@@ -189,8 +193,29 @@ class Story:
         self._outages, self._first_fault = [phase["longest_outage"]], since
         self.outcome.incidents.append(("the ledger was killed", recovered.correlationid))
 
+    async def _kill_on_alpha(self) -> tuple[int, float]:
+        """Kill the ledger; returns the number of events before that, and the time.
+
+        On a busy machine the cluster may have stopped the ledger since the prologue, as when a
+        lease runs out. The events tell that late, above all after the streams have moved.
+        """
+        since = 0
+        for _ in range(KILL_TRIES):
+            epoch = await self._on_alpha()
+            started = is_event("resource_started", resource="web", node="alpha", epoch=epoch)
+            await self._watcher.wait_for(
+                "the ledger's start", started, since=since, timeout=ACT_TIMEOUT
+            )
+            await self._writes(1)
+            await self._observer.mark("ledger killed")
+            since, began = len(self._watcher.seen), time.monotonic()
+            if await self._stage.kill_ledger(self._ledger_pid("alpha")):
+                return since, began
+        raise DemoFailed("the ledger keeps ending before it is killed: the machine may be too busy")
+
     async def _kill_the_host(self) -> None:
         self._screen.step("killing the whole host alpha (SIGKILL): its nats-server, too")
+        await self._until(in_sync)  # the ledger may have moved since the prologue
         since = len(self._watcher.seen)
         await self._observer.mark("host killed")
         await self._stage.kill_host("alpha")
