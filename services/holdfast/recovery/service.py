@@ -43,13 +43,7 @@ from holdfast.recovery.shell.roles import Roles
 from holdfast.recovery.shell.signals import Failures, Reconnections
 from holdfast.service import Runtime
 from holdfast.structs import replace
-from holdfast.wire import (
-    MonitorPulse,
-    Order,
-    OrderReply,
-    Pulse,
-    Suspend,
-)
+from holdfast.wire import MonitorPulse, Order, OrderReply, Pulse, Suspend
 from holdfast.wire.behaviour import Production
 from holdfast.wire.domains import DefineRequest, Offer
 from holdfast.wire.message import Message

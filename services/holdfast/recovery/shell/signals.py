@@ -9,10 +9,7 @@ from holdfast.recovery.shell.lease.holder import LeaseHolder
 from holdfast.recovery.shell.lifecycle import Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.service import Runtime
-from holdfast.wire import (
-    MonitorPulse,
-    SignalSummary,
-)
+from holdfast.wire import MonitorPulse, SignalSummary
 
 PULSE_LASTS = 30.0
 """Seconds for which the signals of a service that has fallen silent still explain a failure."""

@@ -2,10 +2,7 @@
 
 import msgspec
 
-from holdfast.storage_replication.engine.ports import (
-    MAX_RATE,
-    MIN_RATE,
-)
+from holdfast.storage_replication.engine.ports import MAX_RATE, MIN_RATE
 
 VERSION = 4
 """Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`. 2: it takes

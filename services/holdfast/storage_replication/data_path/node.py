@@ -12,13 +12,7 @@ from typing import NamedTuple
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
-from holdfast.storage_replication.control import (
-    Arrival,
-    DataPathEvent,
-    Member,
-    Message,
-    Promote,
-)
+from holdfast.storage_replication.control import Arrival, DataPathEvent, Member, Message, Promote
 from holdfast.storage_replication.data_path.admission import Admission
 from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.dialer import Dialer

@@ -4,11 +4,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from holdfast import clock
-from holdfast.storage_replication.control import (
-    Answer,
-    Ask,
-    Message,
-)
+from holdfast.storage_replication.control import Answer, Ask, Message
 from holdfast.storage_replication.engine.primary import Primary
 
 

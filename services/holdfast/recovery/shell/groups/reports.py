@@ -8,10 +8,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.readiness.poller import Readiness
-from holdfast.wire import (
-    GroupReport,
-    WatchedResource,
-)
+from holdfast.wire import GroupReport, WatchedResource
 
 KILL_REPORTED_FOR = 86_400.0
 MOST_LOCAL_DATA = 2
