@@ -1,0 +1,1 @@
+"""What is published, installed outside the checkout."""
