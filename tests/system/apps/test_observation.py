@@ -54,6 +54,17 @@ def test_another_answer_than_productions_fails_the_rehearsal(site, apache):
     site.holdfast("rehearse apache2")
 
 
+def test_a_write_just_before_a_restart_of_recovery_is_reported(site, apache):
+    site.alpha.run(f"{UPLOAD}; install -d -o www-data /srv/early")
+    assert "cannot all be observed" not in said(site, "try apache2 --json")
+    site.desk.run(f"curl -fsS --noproxy '*' {apache.address}/up.php?to=early")
+    # The search of the disks leaves out the files of root.
+    site.alpha.run("chown -R root /srv/early; systemctl restart holdfast@recovery")
+    site.until("reported", lambda: "/srv/early" in said(site, "status --json"), within=60)
+    site.alpha.run("rm -r /srv/early")
+    site.until("withdrawn", lambda: "/srv/early" not in said(site, "status --json"), within=60)
+
+
 def test_a_later_write_is_reported_with_the_command_that_moves_it(site, apache):
     def reported(folder):
         site.alpha.run(f"{UPLOAD}; install -d -o www-data -g mysql /srv/{folder}")
