@@ -44,7 +44,7 @@ volume detach ledger --at {folder}/attached
 """A healthy cluster is as these ask."""
 
 OVER_SSH = """
-protect redis-server --move-data --yes
+protect redis-server --local-data --yes
 unprotect redis-server --yes
 volume clients add backup
 witness add gamma={gamma} wheels

@@ -27,6 +27,7 @@ def shows_its_plan_only(site, line):
 def test_a_repeated_command_succeeds_and_changes_nothing(tmp_path):
     with opened(tmp_path, "gamma") as site:
         site.on_each(lambda one: one.install("redis-server"), [site.alpha, site.beta])
+        site.beta.run("systemctl stop redis-server")
         site.deploy()
         values = {name: site[name].address() for name in ("gamma", "witness")}
         values["fence"] = f"fence_year,ip={OBSERVER}"
