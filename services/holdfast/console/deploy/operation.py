@@ -1,7 +1,7 @@
 """A rollout as a command of its own: its `--dry-run`, its `--reason`, and whether it was needed."""
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from holdfast.applied.local_settings import overridden
@@ -14,6 +14,7 @@ from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import Rollout, begin
 from holdfast.console.deploy.running import Options
 from holdfast.console.frame.endings import OnlyPlanned, Unchanged
+from holdfast.console.provision import key_list
 
 
 @asynccontextmanager
@@ -53,18 +54,23 @@ async def preview(rollout: Rollout, *changes: str) -> None:
 
 
 async def _examine(rollout: Rollout, name: str, *, all_stale: bool) -> tuple[str, Place | None]:
-    try:
-        place = await rollout.inspect(name)
-    except NoAnswer as error:
-        if (await rollout.home.remote(rollout.text, name).shell("true"))[0]:
-            raise
-        return f"{error.problem}, and gets that before Holdfast is installed", None
+    remote, place = rollout.home.remote(rollout.text, name), None
+    if name in key_list.places_in(rollout.home.path):  # an inspection needs the place's keys
+        with suppress(NoAnswer):  # a blank machine may lack Python
+            place = await rollout.inspect(name)
+    if place is None:
+        failed, said = await remote.shell("true")
+        if failed:
+            raise NoAnswer(
+                f"no answer over ssh: {said.strip()[-1000:]}", place=name, cure=remote.cure
+            )
+        return "gets Holdfast, and is started", None
     place.environment = place.found["environment"]
     if not (place.runs and place.environment):
         return "is started" if place.environment else "gets Holdfast, and is started", place
     place.files, place.stale = rollout.home.bundle(rollout.text, name), place.found["running"]
     if not all_stale:
-        stale = await place.remote.run(rollout.steps.check, place.files, place.environment)
+        stale = await remote.run(rollout.steps.check, place.files, place.environment)
         place.stale = [one for one in stale if one != machine.WORKLOADS]
     if place.stale:
         return f"restarts {', '.join(place.stale)}", place
