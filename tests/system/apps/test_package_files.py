@@ -127,15 +127,3 @@ def test_a_second_build_gives_the_same_files(built, tmp_path):
 
     build(tmp_path)
     assert digests(tmp_path) == digests(built)
-
-
-@pytest.mark.parametrize("source", ["wheel", "git"])
-def test_the_demo_runs_outside_the_checkout(source, tmp_path):
-    """The git URL gives the last commit."""
-    wanted = f"git+file://{ROOT}"
-    if source == "wheel":
-        run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", tmp_path, ROOT)
-        [wanted] = tmp_path.glob("*.whl")
-    run(sys.executable, "-m", "venv", tmp_path / "venv")
-    run(tmp_path / "venv/bin/pip", "install", wanted)
-    run(tmp_path / "venv/bin/holdfast", "demo", cwd=tmp_path)

@@ -62,7 +62,7 @@ async def test_leadership_is_handed_over_and_told_as_json(
         capsys.readouterr()
         assert await lead(place, streams=streams, json=True, which=which) == 0
         told = msgspec.json.decode(capsys.readouterr().out)
-        assert told == {"leader": place, "streams": streams}
+        assert told == {"done": True, "changed": True, "leader": place, "streams": streams}
         await cluster.status_where(lambda s, p=place: s.leader == p, f"{place} leads")  # type: ignore[misc]
     assert await cluster.owner() == owner
 
@@ -100,7 +100,7 @@ async def test_a_scheduled_switchover_outlives_its_command_and_its_leader(
     assert any("new fan" in one for one in msgspec.json.decode(capsys.readouterr().out)["notes"])
     assert await switchover("ledger", cancel=True, reason="no part", which=which) == 0
     assert "no part" in (await cluster.seen("switchover_unscheduled", since=began)).data["reason"]
-    assert await switchover("ledger", cancel=True, which=which) == 1
+    assert await switchover("ledger", cancel=True, which=which) == 0, "it is cancelled already"
 
     assert await switchover("ledger", at="in 10s", reason="new kernel", which=which) == 0
     cluster.send(owner, "failover_decider", signal.SIGKILL)

@@ -199,7 +199,7 @@ def test_a_group_without_a_volume_is_not_restarted(tmp_path):
             holdfast(site, alpha, f"unprotect {GROUP} --yes", 0, "no downtime")
             assert alpha.run(invocation) == first
             is_clean(site, alpha, beta)
-        holdfast(site, alpha, f"unprotect {GROUP} --yes", 2, "no such group")
+        holdfast(site, alpha, f"unprotect {GROUP} --yes", 0, "no longer protected")
         reboot(beta)
         site.until(
             "started",
@@ -247,7 +247,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_its_return(tmp_path)
         runs_on("volume")
 
         alpha.run(ONLY_ON_A_MOUNT)
-        holdfast(site, alpha, unprotect, 2, "moving it back")
+        holdfast(site, alpha, unprotect, 2, "moving the data back")
         runs_on("volume")
         alpha.run(f"rm /etc/systemd/system/{UNIT}.service.d/broken.conf; systemctl daemon-reload")
 

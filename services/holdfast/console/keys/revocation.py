@@ -3,7 +3,7 @@
 import contextlib
 from pathlib import Path
 
-from holdfast.client.configurations import Revision
+from holdfast.client.configurations import Revision, ask_places
 from holdfast.client.connection import connected
 from holdfast.client.leader import LEADER_WITHIN, read_status
 from holdfast.client.terminal import report
@@ -12,7 +12,6 @@ from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import SERVICES, as_text
-from holdfast.console.deploy.preflight import heard
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.frame.endings import Unchanged
 from holdfast.console.keys import consequences
@@ -98,9 +97,10 @@ async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
         cure = (
             "`holdfast keys rotate` replaces its keys, and `holdfast deploy` finishes an admission"
         )
-        _, status = await _ask(folder)
-        if status is not None and heard(status, folder.cluster, place):
-            raise Unchanged(f"{place} is admitted already")
+        with contextlib.suppress(HoldfastError):
+            async with connected(folder.target) as bus:
+                if await ask_places(bus, [place]):  # so it has got its keys
+                    raise Unchanged(f"{place} is admitted already")
         raise HoldfastError("is not shut out", place=place, cure=cure)
     shutting_out.require_new_keys_possible(folder.path)
     await try_new_certificates(folder, place)
