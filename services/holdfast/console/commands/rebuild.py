@@ -142,7 +142,7 @@ async def _source(
 
 
 def _home(named: Path | None, cluster: str) -> Path:
-    home = named or Path.home() / cluster
+    home = named or state_folder(Path.home() / cluster)
     other = (home / CLUSTER).exists() and load(home / CLUSTER).cluster.name != cluster
     if other or (home / "place.env").exists() or (home / "failover_decider.nk").exists():
         problem, cure = (
