@@ -36,6 +36,8 @@ def test_a_repeated_command_succeeds_and_changes_nothing(tmp_path):
             assert changes(site, line) is False, line
         for number, template in enumerate(commands.OVER_SSH):
             line = f"{template.format(**values)} --reason ticket-{number}."
+            if line.startswith("node add"):  # a machine that was a witness is no new machine
+                site["gamma"].run("rm -r /var/lib/holdfast /var/lib/holdfast-bus")
             if "--dry-run" in commands.flags(commands.command_of(line)[1]):
                 shows_its_plan_only(site, line)
             assert [changes(site, line) for _ in range(2)] == [True, False], line

@@ -1,5 +1,6 @@
 """Which messages follow from events: reminders, acknowledgements, faults, and what is noise."""
 
+import itertools
 from typing import Any
 
 import msgspec
@@ -437,3 +438,14 @@ def test_a_lasting_difference_or_local_data_is_told_once(people: Listener, probe
     people.wait(48 * HOUR, step=600)
     (told,) = people.told
     assert "/etc/db.conf" in told.title
+
+
+@pytest.mark.parametrize("stops", [False, True])
+def test_a_pause_that_ends_in_a_stop_is_left_to_the_incident(people, stops):
+    states = [Health.OK, Health.DEGRADED, Health.FAILED][: 2 + stops]
+    for previous, state in itertools.pairwise(states):
+        about = {"node": "alpha", "observer": "alpha", "probe": "systemd", "reason": "it is paused"}
+        data = HealthSignal(layer=Layer.APPLICATION, state=state, previous=previous, **about)
+        people.hear(data, "resource/g0/unit", source="/test/alpha/monitor")
+    people.wait(60)
+    assert bool(people.told) != stops

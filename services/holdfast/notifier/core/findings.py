@@ -63,6 +63,8 @@ def signal(step: Step, data: HealthSignal) -> None:
         step.end(name, f"{about} ({data.probe}) is {data.state} again")
         return
     if not notable(data, None):
+        if kind == "resource" and data.layer is Layer.APPLICATION and data.state is Health.FAILED:
+            step.end(name, f"{about} ({data.probe}) has failed")  # the incident tells of that
         if (fault := step.known.fault(name)) is not None:
             fault.doubted = None
         return
