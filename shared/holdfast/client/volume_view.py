@@ -185,6 +185,8 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
             yield node, f"{where} is behind: {_STALE}"
         elif copy.standing not in ("in_sync", "following"):
             yield node, f"{where} is {copy.standing}: it does not have all writes"
+        elif (seen := as_seen(statuses, status)) and seen.resync:  # one report is the older
+            yield node, f"{where} is being resynced, as its primary reports"
         if copy.differs:
             yield node, f"{where}: {_difference(copy)}"
         if copy.split:

@@ -22,7 +22,7 @@ from holdfast.events.fields import Health, Layer
 from holdfast.events.policies import Scope
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, SignalSummary, StatusReply
-from holdfast.wire.volumes import MemberPulse, VolumePulse, VolumeStatus
+from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus
 
 NODE = NodeStatus(
     node="alpha", state="alive", boot="b", silent_for=0.1, lease_valid=True, term=1, signals=[]
@@ -213,6 +213,9 @@ def test_a_copy_that_nobody_hears_is_not_in_sync() -> None:
     assert list(degraded([serves, copy])) == []
     assert "beta is not heard" in next(degraded([serves, silent]))
     assert "beta is not heard" in next(degraded([serves])), "it never said anything"
+    resynced = replace(others[0], resync=Comparing(done=0, total=4096))
+    serves = replace(serves, pulse=replace(primary, members=[resynced]))
+    assert "being resynced" in next(degraded([serves, copy])), "the table says so, too"
 
 
 def test_a_shared_disk_is_shown_with_who_may_write() -> None:

@@ -182,9 +182,8 @@ class Readiness:
         )
         late = [] if searched else [f"where it writes {inspection.too_slow(SEARCH_WITHIN)}"]
         held, doubts = (search.held, search.doubts) if search else ("", [])
-        obstacles = [*reply.obstacles, *late, *doubts, *filter(None, [self.written.unobserved])][
-            :32
-        ]
+        unobserved = filter(None, [self.written.unobserved])
+        obstacles = [*reply.obstacles, *late, *doubts, *unobserved][:32]
         return replace(reply, unable=reply.unable or held, held=held, obstacles=obstacles)
 
     async def _inspect(self, *, idle: bool) -> PreflightReply:
