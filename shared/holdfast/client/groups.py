@@ -134,7 +134,7 @@ async def request_and_wait(
         nonlocal waits
         text = progress.update(status, monotonic())
         if text and not quiet:
-            report(f"{text}", "dim")
+            report(text, "dim")
         waits = text or waits
         found = of(status)
         return found is not None and not waiting(found)

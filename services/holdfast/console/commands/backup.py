@@ -16,7 +16,7 @@ from holdfast.console.backups import (
     same_content,
     write_backup,
 )
-from holdfast.console.frame.endings import Unchanged
+from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
 from holdfast.console.provision.backup import (
     EVENT_LOG,
@@ -121,9 +121,7 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
                 require_near_state(out, len(piece))
                 written.write(piece)
     _show_next_steps(found.manifest, out, place)
-    if not missing:
-        raise Unchanged
-    return 0
+    return exit_code(0, changed=missing)
 
 
 def _show_next_steps(manifest: Manifest, out: Path, place: str | None) -> None:

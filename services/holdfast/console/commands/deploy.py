@@ -19,7 +19,7 @@ from holdfast.console.deploy.restarts import planned, restart_all
 from holdfast.console.deploy.rollout import Rollout
 from holdfast.console.deploy.running import USUAL, Options
 from holdfast.console.deploy.steps import Files, Found, manifest_of
-from holdfast.console.frame.endings import Unchanged
+from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
 from holdfast.console.provision import nbd_clients
 from holdfast.errors import HoldfastError
@@ -199,9 +199,7 @@ def join(bundle: Path, /) -> int:
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error
     done = "has the new keys; its cluster file and version stay" if differs else "runs"
     report(f"This place {done}. Delete the bundle here: it holds keys.")
-    if not changed:
-        raise Unchanged
-    return 0
+    return exit_code(0, changed=bool(changed))
 
 
 def _brings_keys(files: Files, found: Found) -> bool:

@@ -16,7 +16,7 @@ from holdfast.bus.members import keepers
 from holdfast.client import migrations
 from holdfast.client.arguments import DryRun, Reason, Timeout
 from holdfast.client.connection import Target
-from holdfast.client.groups import request_and_wait
+from holdfast.client.groups import order, request_and_wait
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
 from holdfast.client.terminal import plain, report
 from holdfast.clock import monotonic
@@ -41,7 +41,7 @@ from holdfast.events.policies import Scope
 from holdfast.local.stopping import end
 from holdfast.structs import replace
 from holdfast.timing import PROFILES
-from holdfast.wire import GroupRequest, MaintenanceRequest, StatusReply
+from holdfast.wire import MaintenanceRequest, StatusReply
 
 MAINTENANCE = 900.0
 """Seconds: enough for a restart that times out, and for the way back."""
@@ -251,9 +251,7 @@ class Running:
             if group not in owned(await self.status(), node):
                 continue  # it followed another one
             report(f"{node}: moving {group} away")
-            request = GroupRequest(
-                action="switchover", group=group, operator=getpass.getuser(), reason=self._reason
-            )
+            request = order("switchover", group, None, self._reason)
             outcome = await request_and_wait(
                 self.bus, request, self.timeout, quiet=False, itself=False
             )

@@ -12,7 +12,7 @@ from typing import Literal
 from holdfast.bus.bus import Bus
 from holdfast.client import snapshots
 from holdfast.client.configurations import newest
-from holdfast.client.groups import Outcome, request_and_wait
+from holdfast.client.groups import Outcome, order, request_and_wait
 from holdfast.client.leader import read_status, status_where
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
@@ -26,7 +26,7 @@ from holdfast.errors import HoldfastError
 from holdfast.ids import uuid7
 from holdfast.local.volume_image.folder import open_image
 from holdfast.local.volume_image.image import Manifest
-from holdfast.wire import GroupRequest, GroupStatus, StatusReply
+from holdfast.wire import GroupStatus, StatusReply
 from holdfast.wire.images import SnapshotsReply, identity_of
 from holdfast.wire.restores import RestoreVolumes
 
@@ -211,9 +211,7 @@ class Steps:
         node: str | None = None,
         reason: str = "after a restore",
     ) -> Outcome:
-        request = GroupRequest(
-            action=action, group=group, target=node, operator=getpass.getuser(), reason=reason
-        )
+        request = order(action, group, node, reason)
         return await request_and_wait(self._bus, request, self._timeout, quiet=True, itself=False)
 
     def _request(self, plan: Plan, *, check: bool = False) -> RestoreVolumes:
