@@ -34,14 +34,15 @@ class NotAcknowledged(HoldfastError):
 async def open_troubles(bus: Bus, timeout: float = ASK_TIMEOUT) -> TroublesReply:
     """The troubles that have not ended, with their acknowledgements. Raises Unreachable."""
     deadline, subject = monotonic() + timeout, subjects.admin("notifier")
+    within = min(timeout, ASK_TIMEOUT)
     while True:
         try:
-            within = min(timeout, ASK_TIMEOUT)
             return await bus.request(subject, TroublesRequest(), TroublesReply, timeout=within)
         except BusError as error:
             # No notifier answers while the event log elects a leader.
             if not isinstance(error, BusTimeout) or monotonic() + 1 >= deadline:
                 raise _unanswered(error) from error
+            within = min(2 * within, deadline - monotonic())
 
 
 async def acknowledge(
