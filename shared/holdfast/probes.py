@@ -10,6 +10,8 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Self
 
+ASKS_FOR_RESTART = "asks for a restart, as planned"
+"""Ends the reason of the failure with which `folders` passes an operator's request to recovery."""
 _FAILED = ("failed",)
 _BAD = ("degraded", "failed")
 _NOT_OK = ("degraded", "failed", "unknown")

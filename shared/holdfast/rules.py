@@ -82,6 +82,8 @@ class Rule(StrEnum):
     # Local recovery
     RESTART_RESOURCE = "restart_resource"
     """A resource failed, and is restarted on the same node."""
+    PLANNED_RESTART = "planned_restart"
+    """`protect --move-data` or `unprotect` restarts a service in order to move its folders."""
     ATTEMPTS_USED_UP = "attempts_used_up"
     """A resource has used up its restart `attempts`, so the decider takes over."""
     RECOVERY_DISABLED = "recovery_disabled"

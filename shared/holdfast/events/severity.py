@@ -3,7 +3,7 @@
 from typing import Literal
 
 from holdfast.events.fields import Health
-from holdfast.events.hands import ResourceStopped
+from holdfast.events.hands import RecoveryStarted, ResourceStopped
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted, MoveFailed
@@ -13,6 +13,7 @@ from holdfast.events.standings import VolumeState
 from holdfast.events.storage import VolumeRepaired, VolumeVerified
 from holdfast.events.system import ChannelState
 from holdfast.probes import effect_of
+from holdfast.rules import Rule
 
 Severity = Literal["info", "warning", "critical"]
 
@@ -91,6 +92,8 @@ def severity(data: EventData) -> Severity:
         case VolumeRepaired() if data.problem:
             return "warning"
         case GroupHeld(ordered=True) | GroupHeld(passing=True):
+            return "info"
+        case RecoveryStarted(rule=Rule.PLANNED_RESTART):
             return "info"
         case VolumeState(blocked=True):
             return "critical"

@@ -7,7 +7,7 @@ import msgspec
 from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, Health, event_type
 from holdfast.events.audit import group_of, read
-from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
+from holdfast.events.hands import RecoveryExhausted, RecoveryStarted, RecoverySucceeded
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentResolved
 from holdfast.events.ownership import (
@@ -109,6 +109,7 @@ def _summary(
 ) -> Summary | None:
     """None if nothing was done, refused or withheld: a signal alone is no incident."""
     outage, outcome = 0.0, ""
+    restarts = {data.rule for data in own if isinstance(data, RecoveryStarted)}
     for data in own:
         match data:
             case MoveCompleted(kind="stop"):
@@ -119,6 +120,8 @@ def _summary(
                 outcome = "planned"
             case MoveCompleted():
                 outage, outcome = outage + data.outage, "cured"
+            case RecoverySucceeded() if restarts == {Rule.PLANNED_RESTART}:
+                outcome = "planned"
             case RecoverySucceeded():
                 outage, outcome = outage + data.took, "cured"
             case GroupHeld() if _was_stopped(own):

@@ -122,6 +122,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The last cause that recovery named for the group; it counts only within its incident."""
     withheld: Diagnosed | msgspec.UnsetType = msgspec.UNSET
     """The group is active, but its checks keep failing, and no restart follows for this cause."""
+    planned: bool = False
+    """The group is `recovering` at an operator's request, and that is not overdue."""
     rehearsal: Standing | msgspec.UnsetType = msgspec.UNSET
     """Unset without a result, a schedule or a rehearsal that runs."""
     arrival: IntentId | msgspec.UnsetType = msgspec.UNSET

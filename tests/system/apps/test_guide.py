@@ -135,6 +135,7 @@ class Reader:
             ),
             within=60,
         )
+        assert not [mail.subject for mail in self.mails if "has failed on" in mail.subject]
 
     def await_message(self):
         self.sees("waits for a person", "notify list")

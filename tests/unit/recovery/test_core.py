@@ -15,7 +15,9 @@ from holdfast.events.hands import (
     ResourceStarted,
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
+from holdfast.probes import ASKS_FOR_RESTART
 from holdfast.recovery.core.messages import ActionDone, LeaseEnded, OrderReceived, Spawned
+from holdfast.recovery.core.restart import PLANNED_FOR, as_planned
 from holdfast.recovery.core.resume import LEASE_PASSED
 from holdfast.recovery.core.state import GroupState
 from holdfast.wire import Order
@@ -299,6 +301,23 @@ def test_a_failing_restart_is_an_attempt_and_waits_longer() -> None:
         world.finish(ok=False)
     assert delays == [0.0, 4.0, 8.0]
     assert "attempts_used_up" in world.state.reason
+
+
+def test_a_requested_restart_is_planned_until_it_fails_or_is_overdue(active):
+    active.signal("web", "sig", probe="folders", reason=ASKS_FOR_RESTART)
+    assert active.last(RecoveryStarted).cause == "sig"
+    assert as_planned(active.state, active.now)
+    assert not as_planned(active.state, active.now + PLANNED_FOR)
+    active.finish()
+    active.finish(ok=False)
+    assert active.phase == "recovering"
+    assert not as_planned(active.state, active.now)
+
+
+def test_no_check_can_call_its_failure_planned(active):
+    active.signal("web", "sig", reason=ASKS_FOR_RESTART)
+    assert active.phase == "recovering"
+    assert not as_planned(active.state, active.now)
 
 
 def test_recovery_that_cannot_stop_says_unknown(active: World) -> None:

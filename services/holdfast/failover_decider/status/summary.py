@@ -232,7 +232,9 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
         case "stopped" | "failed":
             return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
         case _:
-            return _of_owner(view, report.state, report.reason, unwanted=True, after=after)
+            return _of_owner(
+                view, report.state, report.reason, unwanted=not report.planned, after=after
+            )
 
 
 def _record_may_lag(state: State, view: GroupView, report: GroupReport, now: float) -> bool:

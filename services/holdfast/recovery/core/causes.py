@@ -12,12 +12,13 @@ from holdfast.config.model import VolumeResource
 from holdfast.diagnosis import Cause, Diagnosis, Response, concerning, diagnose
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
-from holdfast.probes import ProbeName
+from holdfast.probes import ASKS_FOR_RESTART, ProbeName
 from holdfast.recovery.core import escalation, restart
 from holdfast.recovery.core.messages import ChecksPassed, SignalReceived
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Withheld
 from holdfast.recovery.core.step import Step
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 from holdfast.wire.pulses import Diagnosed
@@ -73,6 +74,11 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
     signal, plan = received.signal, step.plan
     due = restart_at(plan, step.state, resource, received)
     restarts = step.now >= due
+    if restarts and signal.probe == ProbeName.FOLDERS and signal.reason.endswith(ASKS_FOR_RESTART):
+        step.set_resource(resource, handled=signal.event)
+        rule = Rule.PLANNED_RESTART
+        restart.recover(step, resource, signal.event, signal.incident, step.now, rule=rule)
+        return
     signals = _evidence(plan, resource, received)
     diagnosis = diagnose(signals, report_only=plan.report_only, overdue=restarts)
     if diagnosis is None:
@@ -100,7 +106,8 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
         guest, hung = step.plan.guest_of(resource), diagnosis.response is Response.RESET
         if guest is None or hung:
             target = guest or resource
-            restart.recover(step, target, diagnosed, signal.incident, since, received.ended, hung)
+            rule = Rule.RESET_HUNG_GUEST if hung else Rule.RESTART_RESOURCE
+            restart.recover(step, target, diagnosed, signal.incident, since, received.ended, rule)
         else:
             escalation.recover(step, restart.failure(resource, diagnosed, signal.incident, since))
 

@@ -9,12 +9,14 @@ from holdfast import structs
 from holdfast.config.model import LocalRecovery
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
 from holdfast.recovery.core import jobs
-from holdfast.recovery.core.state import Job, Phase
+from holdfast.recovery.core.state import GroupState, Job, Phase
 from holdfast.recovery.core.step import Step
 from holdfast.rules import Rule
 from holdfast.timing import backoff
 
 RETIRED = "the cluster file no longer runs it here, so it is not started again"
+PLANNED_FOR = 120.0
+"""Seconds after which a planned restart counts as an outage: its command may be gone."""
 _REMEDIES = {Rule.REBOOT_GUEST: "its guest is rebooted", Rule.RESET_GUEST: "its guest is reset"}
 
 
@@ -82,11 +84,11 @@ def recover(
     incident: str,
     since: float,
     ended: str = "",
-    hung: bool = False,
+    rule: Rule = Rule.RESTART_RESOURCE,
 ) -> None:
     """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
 
-    `ended`: how its process ended, if that is known. `hung`: it is a guest that needs a reset.
+    `ended`: how its process ended, if that is known.
     """
     job = failure(resource, cause, incident, since)
     if resource not in step.plan.startable and not _renamed(step, resource):
@@ -98,7 +100,7 @@ def recover(
         reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
         escalate(step, job, cause=cause, reason=reason, phase="failed")
         return
-    attempt(step, job, replace(verdict, rule=Rule.RESET_HUNG_GUEST) if hung else verdict, ended)
+    attempt(step, job, replace(verdict, rule=rule), ended)
 
 
 def attempt(step: Step, job: Job, verdict: Restart, ended: str = "") -> None:
@@ -133,6 +135,7 @@ def begin(
     )
     again = tuple(name for name in touched if name not in step.plan.retired)
     remedy = _REMEDIES.get(verdict.rule, f"restart {verdict.attempt} of {allowed}")
+    planned = verdict.rule is Rule.PLANNED_RESTART
     begun = structs.replace(
         job,
         steps=jobs.stop_actions(touched) + jobs.start_actions(again),
@@ -140,10 +143,18 @@ def begin(
         last=started,
         not_before=step.now + verdict.delay,
         attempt=verdict.attempt,
-        reason=f"{job.resource} failed; {remedy}",
+        reason="its folders are moved, as planned"
+        if planned
+        else f"{job.resource} failed; {remedy}",
         rule=verdict.rule.value,
     )
     jobs.begin(step, begun, phase="recovering")
+
+
+def as_planned(state: GroupState, now: float) -> bool:
+    """Whether the group is in a planned restart that has neither failed nor taken too long."""
+    job = state.work
+    return job is not None and job.rule == Rule.PLANNED_RESTART and now < job.began + PLANNED_FOR
 
 
 def _renamed(step: Step, resource: str) -> tuple[str, ...]:

@@ -89,6 +89,8 @@ def _(data: hands.MigrationStep) -> str:
 def _(data: hands.RecoveryStarted) -> str:
     if (step := _GUEST_STEPS.get(data.rule)) is not None:
         return f"{data.group}/{data.resource} still fails on {data.node}, so its guest is {step}"
+    if data.rule == Rule.PLANNED_RESTART:
+        return f"{data.group}/{data.resource} is restarted on {data.node}, as planned"
     verb = "reset" if data.rule == Rule.RESET_HUNG_GUEST else "restarted"
     wait = f" after {seconds(data.delay)}" if data.delay else ""
     why = f": {data.ended}" if data.ended else ""

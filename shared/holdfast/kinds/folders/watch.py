@@ -11,6 +11,7 @@ from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Started, Task
 from holdfast.local import mounts
+from holdfast.probes import ASKS_FOR_RESTART
 
 POLL_INTERVAL, WHILE_MOVING = 1.0, 0.25
 IDS_INTERVAL = 30.0
@@ -74,7 +75,7 @@ class FoldersWatcher:
         if request := notes.requested(self._task):
             protects = self._task.moving_from or request.to == "volume"
             command = "protect --move-data" if protects else "unprotect"
-            return Health.FAILED, f"`holdfast {command}` asks for a restart, as planned"
+            return Health.FAILED, f"`holdfast {command}` {ASKS_FOR_RESTART}"
         started = notes.read(self._task, Started)
         if started is None:
             return Health.FAILED, "the folders are stopped"

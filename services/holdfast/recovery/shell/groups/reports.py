@@ -3,7 +3,7 @@
 import msgspec
 
 from holdfast import clock
-from holdfast.recovery.core import causes
+from holdfast.recovery.core import causes, restart
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.groups.executor import Executor
@@ -42,6 +42,7 @@ def of_group(
         unrestored=list(state.unrestored),
         diagnosed=state.diagnosed,
         withheld=withheld,
+        planned=not problem and restart.as_planned(state, clock.monotonic()),
         rehearsal=readiness.rehearsal or msgspec.UNSET,
         kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         arrival=arrival.move if arrival else msgspec.UNSET,
