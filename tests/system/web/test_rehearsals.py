@@ -78,11 +78,11 @@ async def test_a_failure_is_shown_and_told_until_a_pass(tmp_path, programs, trac
         (programs / "beta").write_text("echo no such library; exit 1\n")
         await says("rehearse", "ledger", code=1)
         await browser.shows(f'{BETA}[data-state="doubtful"]', "rehearsal failed")
-        await browser.shows(".verdict", "No other host is ready for ledger")
+        await browser.shows(".verdict", "the rehearsal of ledger on beta failed")
         await browser.picture("rehearsal-failed")
-        (failed,) = json.loads(await says("status", "--json"))["rehearsals"]
+        (failed,) = json.loads(await says("status", "--json", code=1))["rehearsals"]
         assert (failed["node"], failed["outcome"]) == ("beta", "failed")
-        assert "the rehearsal of ledger on beta failed" in await says("status")
+        assert "the rehearsal of ledger on beta failed" in await says("status", code=1)
         why = await says("why", failed["incident"])
         root = (await asyncio.to_thread(traces.wait_for, "rehearse ledger"))["rehearse ledger"].span
         assert root.trace_id.hex() in why
