@@ -84,15 +84,21 @@ suite: $(STAMP) ## list the long suites and their results; NAME=... runs one
 suite-page: $(STAMP)
 	@$(SUITE) --page
 
-# `make chaos` is `make suite NAME=chaos FORCE=1`.
-ALIASES := apps causes chaos crash drills fencing lab lab-all model network network-soak postgres simulation \
+# `make year` is `make suite NAME=year FORCE=1`.
+ALIASES := apps causes crash drills fencing lab model network network-soak postgres simulation \
 	traces trust volumes web year $(addsuffix -part,apps causes chaos compose lab operator year)
-.PHONY: $(ALIASES) compose
+.PHONY: $(ALIASES) chaos compose lab-all
 $(ALIASES): $(STAMP)
 	@$(SUITE) --force $@
 
 compose: $(STAMP)
 	@$(SUITE) --force compose-demo compose
+
+chaos: $(STAMP)
+	@$(SUITE) --force chaos failover-kills flow-kills move-kills
+
+lab-all: $(STAMP)
+	@$(SUITE) --force lab-storage lab-install lab-guests
 
 soak-all: $(STAMP)
 	@$(SUITE) $(or $(SUITES),all)
