@@ -26,6 +26,13 @@ SYSTEMD_NSPAWN_TMPFS_TMP=0 exec systemd-nspawn --directory=root --register=no --
     --link-journal=no --resolv-conf=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
     --system-call-filter="@keyring bpf" --boot -- --unit=lab.service --show-status=no
 """
+# A new mount namespace copies the mounts of another suite's cluster, and keeps its volumes busy.
+# They may end by themselves meanwhile, so errors are ignored.
+_DROP_VOLUMES = """
+grep -ls ^/run/holdfast/ /sys/block/loop*/loop/backing_file | cut -d/ -f4 |
+    xargs -I{} grep '^/dev/{} ' /proc/mounts | cut -d' ' -f2 | xargs -r umount -lc || true
+cut -d' ' -f2 /proc/mounts | grep ^/run/holdfast/ | xargs -r umount -lc || true
+"""
 _LIMITS = ("NOFILE", "MEMLOCK", "NPROC", "SIGPENDING")
 
 
@@ -60,7 +67,7 @@ class SystemContainer(Machine):
         self._cgroup.mkdir()
         argv = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', self._cgroup]
         argv += ["unshare", "--cgroup", "--pid", "--fork", "--mount-proc"]
-        argv += ["sh", "-ec", script, "boot", *arguments]
+        argv += ["sh", "-ec", _DROP_VOLUMES + script, "boot", *arguments]
         argv.append(f"--machine={self.name}")
         if self.sees_folder:
             argv.append(f"--bind-ro={self._folder}:{self._folder}:norbind")
