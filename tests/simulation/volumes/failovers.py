@@ -44,8 +44,9 @@ class Decider:
                     self._hand_over(undo, True, True)
                     return
                 chosen = self._choose(world.loop.now >= give_up)
-            if chosen is None and len(record.members) == 1 and world.leader is not None:
-                world.moving = False  # there is nobody else, and it lives
+            near = record.members.keys() - world.distant_from(str(record.primary))
+            if chosen is None and len(near) == 1 and world.leader is not None:
+                world.moving = False  # the primary lives, and no other member may take over
             elif chosen is None:
                 world.loop.at(0.1, attempt)
             else:
