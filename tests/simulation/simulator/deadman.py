@@ -17,12 +17,16 @@ class DeadMan:
     def __init__(self, recovery: "RecoveryService") -> None:
         self._recovery = recovery
         self._kill_at = 0.0
+        self.armed_late_at: float | None = None
+        """When the switch was last armed after its time had come."""
         self._held: dict[str, list[Process]] = {}
         self._killed: set[str] = set()
         self._waiting_until = float("inf")
 
     def arm(self, kill_at: float) -> None:
         """Everything held dies at `kill_at` on this machine's clock; in the past: now."""
+        if self._held and self.due():
+            self.armed_late_at = self._recovery.clock()
         self._kill_at = kill_at
         self._wait()
 

@@ -42,6 +42,8 @@ class Workloads:
         match event:
             case LeaseEnded() | Resumed(adopt=False):
                 excused = not self._lasts(recovery, recovery.world.timing.stop_before)
+                # A vote read after a stall extends the lease, but the switch may have fired.
+                excused |= recovery.dead_man.armed_late_at == recovery.clock()
             case ShutdownBegan():
                 excused = recovery.place.shuts_down
             case SignalReceived():
