@@ -100,7 +100,8 @@ def test_the_install_page_leads_to_a_protected_service(tmp_path, software):
                 desk.run(command)
         assert desk.run("curl -sS -m 30 http://10.9.0.10") == "alpha\n"
         alpha.run("systemctl is-enabled holdfast@recovery")
-        beta.run("test ! -e /etc/holdfast/secrets/operator")
+        beta.run("holdfast status")
+        witness.run("test ! -e /etc/holdfast/secrets/operator")
         assert beta.does("sudo -u holdfast-bus cat /etc/holdfast/secrets/recovery.nk")[0]
 
         desk.describe("[audit]\ninputs_megabytes = 64")
