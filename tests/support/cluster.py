@@ -182,7 +182,15 @@ class RunningCluster:
 
         Signals of this machine's own load do not count.
         """
-        await self.status_where(_well, "every host holds its lease, the ledger runs")
+
+        def well(status: StatusReply) -> bool:
+            # Just after a quick reboot, the leader still reports the lease of the previous boot.
+            return _well(status) and all(
+                one.boot == self.local.place(one.node).last_boot()["boot_id"]
+                for one in status.nodes
+            )
+
+        await self.status_where(well, "every host holds its lease, the ledger runs")
         await eventually(self._everything_runs, "every service runs, every nats-server is healthy")
         for place in self.local.places.values():
             set_session_nice(int(place.last_boot()["session"]), LEASE_HOLDER)
