@@ -69,8 +69,8 @@ async def test_an_acknowledgement_outlives_a_power_failure_of_every_place(tmp_pa
             return said
 
         async def acknowledged() -> bool:
-            _, said = await run(cluster.holdfast("status", "--json"), timeout=90)
-            notes = json.loads(said).get("notes", []) if said.startswith("{") else []
+            code, said = await run(cluster.holdfast("status", "--json"), timeout=90)
+            notes = [] if code == 2 else json.loads(said).get("notes", [])
             return any("acknowledged by" in one and "a new fan" in one for one in notes)
 
         lost = await cluster.owner()
