@@ -122,6 +122,8 @@ class Reader:
 
     def switch_on(self):
         self.alpha.board_works = True
+        # A fence that is still pending would switch the booting host off again.
+        self.sees(f"{GROUP}.*beta.*active.*active")
         self.alpha.boot()
         self.healthy()
 
