@@ -135,6 +135,11 @@ def crashes(world: ScenarioWorld) -> None:
     _local_recovery(world).crash()
 
 
+@action(f"{GROUP} is asked to restart on {NODE}")
+def asked_to_restart(world: ScenarioWorld) -> None:
+    _local_recovery(world).ask_for_restart()
+
+
 @action(f"{GROUP} times out on {NODE} with NAME")
 def times_out(world: ScenarioWorld, finding: str) -> None:
     """Until the resource is restarted. Each such line replaces the signals of the one before."""

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 
 from holdfast.events.fields import resource_entity
+from holdfast.probes import ASKS_FOR_RESTART
 from holdfast.recovery.core import causes
 from holdfast.recovery.core.messages import ActionDone, SignalReceived
 from holdfast.recovery.core.plan import plans
@@ -56,6 +57,11 @@ class LocalRecovery:
         name = model.plan.names[0]
         del model.running[name]
         self._step(partial(model.signal, name, self._cluster.mint()))
+
+    def ask_for_restart(self) -> None:
+        """The group's first resource passes on an operator's request, as `folders` does."""
+        model, request = self._model, {"probe": "folders", "reason": ASKS_FOR_RESTART}
+        self._step(partial(model.signal, model.plan.names[0], self._cluster.mint(), **request))
 
     def time_out(self, finding: str) -> None:
         """The check of the group's first resource times out, for the cause that a probe finds."""
