@@ -182,18 +182,19 @@ class RunningCluster:
 
         Signals of this machine's own load do not count.
         """
-
-        def well(status: StatusReply) -> bool:
-            # Just after a quick reboot, the leader still reports the lease of the previous boot.
-            return _well(status) and all(
-                one.boot == self.local.place(one.node).last_boot()["boot_id"]
-                for one in status.nodes
-            )
-
-        await self.status_where(well, "every host holds its lease, the ledger runs")
+        await self.status_where(self._well, "every host holds its lease, the ledger runs")
         await eventually(self._everything_runs, "every service runs, every nats-server is healthy")
         for place in self.local.places.values():
             set_session_nice(int(place.last_boot()["session"]), LEASE_HOLDER)
+
+    def _well(self, status: StatusReply) -> bool:
+        # Just after a quick reboot, the leader still reports the lease of the previous boot.
+        return all(group.runs for group in status.groups) and all(
+            one.state == "alive"
+            and one.lease_valid
+            and one.boot == self.local.place(one.node).last_boot()["boot_id"]
+            for one in status.nodes
+        )
 
     async def quiescent(self) -> None:
         """No running host starts, stops or cleans up anything, as its next pulse reports.
@@ -342,11 +343,6 @@ class RunningCluster:
         for log in sorted(self.local.run_dir.rglob("*.log")):
             lines = log.read_text(errors="replace").splitlines()[-TAIL_LINES:]
             yield str(log.relative_to(self.local.run_dir)), "\n".join(line[:300] for line in lines)
-
-
-def _well(status: StatusReply) -> bool:
-    nodes = all(node.state == "alive" and node.lease_valid for node in status.nodes)
-    return nodes and all(group.runs for group in status.groups)
 
 
 async def eventually(

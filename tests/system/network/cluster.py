@@ -21,7 +21,7 @@ from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.console.sandbox.local_place import LocalPlace, Session
 from holdfast.fence_host.processes import living_members
 from holdfast.ledger.client import LedgerClient
-from tests.support.cluster import HOSTS, RunningCluster, _well, eventually
+from tests.support.cluster import HOSTS, RunningCluster, eventually
 from tests.support.lab import Lab, inside
 from tests.support.ledger_file import ledger_file
 from tests.support.watchdogs import Watchdogs
@@ -196,7 +196,7 @@ class NetworkCluster(RunningCluster):
                 if not place.on and not await place.is_on():
                     await place.start()
             status = await self.status()
-            return status is not None and _well(status) and await self._everything_runs()
+            return status is not None and self._well(status) and await self._everything_runs()
 
         await eventually(well, "the cluster is whole again", timeout=RESTORED)
 
