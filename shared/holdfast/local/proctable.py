@@ -75,6 +75,14 @@ def read(pid: int) -> Stat | None:
     return None if found.dead else found
 
 
+def busy(pid: int) -> bool:
+    """Whether the main thread of a process runs, or waits for a processor or for storage."""
+    with contextlib.suppress(OSError):
+        line = kernel_file.read(f"/proc/{pid}/stat", most=4096)
+        return line.rpartition(b") ")[2].startswith((b"R", b"D"))
+    return False
+
+
 def pids() -> list[int]:
     """Of all processes that this one may see, zombies included."""
     return [int(name) for name in os.listdir("/proc") if name.isdecimal()]

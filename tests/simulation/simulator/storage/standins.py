@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from holdfast import clock
+from holdfast.local import proctable
 from holdfast.storage_replication.shell import record_store, reports
 from holdfast.storage_replication.shell.replicated import role, supervisor
 
@@ -116,6 +117,7 @@ STANDINS: list[tuple[Any, str, Any]] = [
     (supervisor, "kill", _kill),
     (supervisor, "gone", _gone),
     (supervisor, "last_line", lambda _log: ""),
+    (proctable, "busy", lambda _pid: False),
     (role, "kill", _kill),
     (reports, "uuid7", _mint),
     # What they log is of a world that is not there; the timeline has it.

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
-from holdfast.local import absent, pidfds
+from holdfast.local import absent, pidfds, proctable
 from holdfast.local.child_log import last_line, open_log
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
 from holdfast.storage_replication.control import VERSION, Admit, Ask, DataPathEvent, State
@@ -39,6 +39,9 @@ END_SEEN_WITHIN = 1.0
 START_TIMEOUT = 20.0
 """Seconds until a data path that was started must listen: it may have to make its files; and then
 until it must have said how it is."""
+BUSY_LIMIT = 30.0
+"""Seconds of silence allowed to a data path that runs, or waits for its disk or a processor.
+A successor would be no faster, and a kill can turn its clients' wait into I/O errors."""
 POLL = 0.05
 CHANGE_WITHIN = 5.0
 _log = logging.getLogger("holdfast.storage")
@@ -207,7 +210,7 @@ class Supervisor:
         try:
             with contextlib.suppress(TimeoutError):  # one that runs may serve all the same
                 await self._pages.listen()
-            unfit = await self._attend(hearing)
+            unfit = await self._attend(hearing, client.pid)
         finally:
             hearing.cancel()
             client.close()
@@ -217,7 +220,7 @@ class Supervisor:
             self.ready.clear()
         return await self._after(client.pid, unfit)
 
-    async def _attend(self, hearing: asyncio.Task[None]) -> str:
+    async def _attend(self, hearing: asyncio.Task[None], pid: int) -> str:
         """Bring it back into its role, and watch it until the connection ends.
 
         Returns why it must be ended, and another started; empty: it has ended by itself.
@@ -234,10 +237,13 @@ class Supervisor:
         self._admit()
         await self._resume()
         limit = self._copy.frozen_after
-        judge = Standstill(limit)
+        idle, silent, busy_polls = Standstill(limit), Standstill(BUSY_LIMIT), 0
         while not hearing.done():
-            if judge.poll(self._messages, monotonic()):
+            busy_polls += proctable.busy(pid)
+            if idle.poll(self._messages + busy_polls, monotonic()):
                 return f"it hung for {limit:g} s"
+            if silent.poll(self._messages, monotonic()):
+                return f"it hung for {BUSY_LIMIT:g} s"
             record = self._record_store.record(self._copy.volume)
             unfit = self._failures.due(self.state, record, self._copy.node, monotonic())
             if unfit := unfit or self._elsewhere() or self._outdated():
