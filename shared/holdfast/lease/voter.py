@@ -4,11 +4,13 @@ import msgspec
 
 from holdfast.lease import extension
 from holdfast.lease.extension import Promises
-from holdfast.lease.quorum import covers
+from holdfast.lease.quorum import LEADER_LEASE, covers, node_lease
 from holdfast.structs import replace
 from holdfast.wire import Claim, LeaseTerm, Release, Renew, Vote
 
 NO_MEMORY = "this voter has no memory yet and is asking the others"
+RECENT = 0.2
+"""The share of a ttl for which a node counts as heard after a renewal."""
 
 
 class VoterState(msgspec.Struct, frozen=True):
@@ -93,6 +95,9 @@ def answer(state: VoterState, request: Renew | Claim | Release, now: float) -> A
             state, request, f"ttl {request.ttl} s is longer than this voter's {state.bound} s"
         )
     match request:
+        case Renew() if request.lease == LEADER_LEASE:
+            result = _renew(state, request, now)
+            return replace(result, vote=replace(result.vote, hears=_heard(state, now)))
         case Renew():
             return _renew(state, request, now)
         case Claim():
@@ -150,6 +155,16 @@ def _renew(state: VoterState, request: Renew, now: float) -> Answer:
     if (request.term, request.holder, request.boot) != (stored.term, stored.holder, stored.boot):
         return _refuse(state, request, f"term {stored.term} belongs to {stored.holder or 'nobody'}")
     return _grant(_promise(state, request, now), request)
+
+
+def _heard(state: VoterState, now: float) -> dict[str, str]:
+    """The boot of each node whose promise is recent."""
+    least = now + (1 - RECENT) * state.bound
+    return {
+        term.holder: term.boot
+        for lease, term in state.terms.items()
+        if lease == node_lease(term.holder) and state.promised_until.get(lease, 0.0) > least
+    }
 
 
 def _claim(state: VoterState, request: Claim, now: float) -> Answer:

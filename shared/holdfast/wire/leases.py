@@ -144,6 +144,8 @@ class Vote(Message, frozen=True, kw_only=True, tag="vote"):
     ] = 0.0
     kept_for: Boot = ""
     """Of a refusal: the boot that was promised the lease until work on the network is over."""
+    hears: dict[Name, Boot] | UnsetType = UNSET
+    """For the leader: the nodes that have just renewed their leases here, with their boots."""
 
 
 class FalseOff(msgspec.Struct, frozen=True, kw_only=True):

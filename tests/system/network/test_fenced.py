@@ -67,6 +67,16 @@ async def test_isolated_leader_is_replaced_and_moves_nothing(fenced: NetworkClus
     assert elected[0].data["leader"] != scene.other
 
 
+async def test_a_cut_between_the_leader_and_the_owner_alone_moves_nothing(fenced):
+    owner = (await fenced.wait_active()).owner
+    await fenced.lead_from(next(host for host in fenced.urls if host != owner))
+    async with scenario(fenced, "leader and owner cut apart", expect=0) as scene:
+        fenced.lab.sever(scene.owner, scene.other)
+        fenced.lab.sever(scene.other, scene.owner)
+        await scene.last(2 * PAST_TTL)
+    await fenced.seen("leader_elected", since=scene.began, leader=WITNESS)
+
+
 async def streams_led_by(cluster: NetworkCluster, place: str) -> bool:
     """Whether a place leads every stream; asks the others to step down."""
     try:

@@ -78,6 +78,30 @@ def on_vote(step: Step, vote: Vote) -> None:
         _take_up(step)
     if step.state.leading and not step.state.leadership.valid(step.now):
         step_down(step, "a majority of voters agreed to another leader")
+    if step.state.leading and (owner := _owner_heard_only_by(step.state, vote, step.now)):
+        _hand_over(step, vote.voter, f"it cannot hear {owner}, but {vote.voter} can")
+
+
+def _owner_heard_only_by(state: State, vote: Vote, now: float) -> str:
+    """An owner that this leader is about to fence, while the voter hears it and all other owners.
+
+    Only the second half of the owner's lease counts. Earlier, the voter may remember a node that
+    has died. Later, a voter that cannot lead would leave the cluster without a leader for good.
+    """
+    if not vote.hears or vote.voter == state.place:
+        return ""
+    silent = {
+        view.node
+        for view in state.nodes.values()
+        if view.suspicion is not None
+        and view.suspicion.proof is None
+        and state.timing.ttl / 2 <= now - view.heard < state.timing.ttl
+    }
+    if not silent or vote.voter in silent:  # then it is just returning
+        return ""
+    records = [view.record for view in state.groups.values()]
+    owners = {one.owner: one.boot for one in records if one.owner and one.phase == Phase.ACTIVE}
+    return min(silent & owners.keys(), default="") if owners.items() <= vote.hears.items() else ""
 
 
 def on_tick(step: Step) -> None:
@@ -202,8 +226,12 @@ def on_lead_asked(step: Step, request: LeadRequest) -> None:
     if not state.leading or request.place == state.place:
         return
     asked = step.emit(request_event(request), service_entity(state.place, "failover_decider"))
-    step_down(step, f"handed over to {request.place}", asked)
-    leadership, release = step.state.leadership.release(successor=request.place)
+    _hand_over(step, request.place, f"handed over to {request.place}", asked)
+
+
+def _hand_over(step: Step, successor: str, reason: str, after: Cause | None = None) -> None:
+    step_down(step, reason, after)
+    leadership, release = step.state.leadership.release(successor=successor)
     step.do(AskVoters(release))
     step.state = replace(step.state, leadership=leadership, stand_at=step.now + SUCCESSOR_HEADSTART)
 
