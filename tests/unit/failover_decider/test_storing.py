@@ -11,7 +11,7 @@ import pytest
 from holdfast.applied.cluster_file import in_use
 from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.signed import digest, sign
-from holdfast.applied.stored import Home
+from holdfast.applied.stored import Home, Kept
 from holdfast.bus.bus import BusTimeout
 from holdfast.events.system import ConfigurationApplied, ConfigurationRefused
 from holdfast.failover_decider.shell import configurations
@@ -98,3 +98,25 @@ async def test_after_a_lost_bucket_no_number_is_given_that_a_node_uses(tmp_path:
     reply = await deciders.get(ConfigurationRequest())
     assert isinstance(reply, ConfigurationReply)
     assert (reply.number, reply.latest) == (0, 7)
+
+
+@pytest.mark.parametrize("retired", ["before", "after"])
+def test_a_retired_key_counts_only_on_a_place_that_is_new_since(tmp_path, retired):
+    key, home = write_seed(tmp_path / "ann", "operator"), Home(state=tmp_path, secrets=tmp_path)
+    register, retirement = tmp_path / REGISTER, f'{{"operator-2025": "{key}"}}'
+    register.write_text(retirement if retired == "before" else f'{{"operator": "{key}"}}')
+    runtime = SimpleNamespace(
+        home=home, config_file=tmp_path / "none", rejects=SimpleNamespace(reject=lambda *_: None)
+    )
+    deciders = configurations.Configurations(runtime, None, None)
+    fields = {"cluster": "test", "replaces": "0" * 64, "operator": "ann", "reason": ""}
+    first, second = (
+        sign(tmp_path / "ann/operator.nk", b"#", number=number, now=datetime.now(UTC), **fields)
+        for number in (1, 2)
+    )
+    deciders.seen(1, first, 1)
+    home.store(Kept(configuration=first))
+    if retired == "after":
+        register.write_text(retirement)
+    deciders.seen(2, second, 2)
+    assert bool(deciders.rejected) == (retired == "after")

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from holdfast.applied.cluster_file import one_line
-from holdfast.applied.signed import NotApplicable, digest, named, pack, without_text
+from holdfast.applied.signed import NotApplicable, authentic, digest, named, pack, without_text
 from holdfast.applied.stored import Kept
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError, BusTimeout, BusUnavailable
@@ -81,6 +81,8 @@ class Configurations:
         self._doubted: dict[int, Configuration] = {}
         """Those that do not, by slot: their key may reach this place later."""
         self._keys = runtime.home.keys_version()
+        self._first_keys = None if runtime.home.version() else self._keys
+        """The keys with which this decider started, if its place had no configuration then."""
         self._changed = asyncio.Event()
         self._learned = asyncio.Event()
         """Set with the next one that counts."""
@@ -100,8 +102,13 @@ class Configurations:
 
     def _learn(self, configuration: Configuration) -> None:
         """Only an operator's counts. Whether it can be used here, each service says."""
+        home = self._rt.home
         try:
-            self._rt.home.acceptable(configuration)
+            if home.keys_version() == self._first_keys:
+                # A new place gets the oldest first, so what it keeps is no limit for a retired key.
+                authentic(configuration, home.operators())
+            else:
+                home.acceptable(configuration)
         except NotApplicable as error:
             self._doubted[configuration.number % SLOTS] = configuration
             self._changed.set()
