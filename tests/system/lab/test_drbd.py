@@ -102,7 +102,10 @@ def test_a_typo_in_the_files_of_drbd_stops_nothing(shop):
     owner.run("echo 'resuorce other {' >/etc/drbd.d/other.res")
     _, other = without_peer(shop)
     shop.shows("other.res", "status --json")
-    owner.run("rm /etc/drbd.d/other.res")
+    # The next problem replaces this one in the status, with no healthy moment between them.
+    owner.run(f"printf /bin/false >{HELPER}; rm /etc/drbd.d/other.res")
+    shop.shows("usermode_helper=/bin/false", "status --json")
+    owner.run(f"printf /sbin/drbdadm >{HELPER}")
     other.plug_in(SAN)
     assert shop.settled()[0] is owner
 

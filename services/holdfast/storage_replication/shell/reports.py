@@ -92,9 +92,9 @@ class Reports:
             problem,
         )
 
-    def reword(self, volume: str, member: str, reason: str) -> None:
-        """Give a member's signal, if there is one, the reason that pulses carry from now on."""
-        self.signals = self.signals.reword(volume, ProbeName.REPLICA.of(member), reason[:1000])
+    def reword(self, volume: str, probe: str, reason: str) -> None:
+        """Give a probe's signal, if there is one, the reason that pulses carry from now on."""
+        self.signals = self.signals.reword(volume, probe, reason[:1000])
 
     def only_members(self, volume: str, epoch: int, members: Collection[str]) -> None:
         """What is known of others ends: they were removed."""

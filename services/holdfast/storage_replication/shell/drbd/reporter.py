@@ -60,6 +60,8 @@ class Reporter:
         """The signal for what keeps the volume from being used here."""
         unrecorded = self._member.record_store.loaded.is_set() and self._member.record is None
         problem = self.trouble or ("it is not on record yet" if unrecorded else "")
+        if problem:  # one may follow another, with a different cure
+            self._member.reports.reword(self._member.volume, ProbeName.DRBD, problem)
         return self._degraded(ProbeName.DRBD, problem, "it is set up")
 
     def handler(self, *, heard: bool) -> None:

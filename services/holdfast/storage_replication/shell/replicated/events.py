@@ -52,7 +52,7 @@ def publish_event(reports: Reports, volume: str, node: str, reported: DataPathEv
     cause: Cause | None = None
     if isinstance(what, MemberLost | MemberRefused):
         cause = reports.member(volume, epoch, member, what.reason)
-        reports.reword(volume, member, what.reason)
+        reports.reword(volume, ProbeName.REPLICA.of(member), what.reason)
     elif isinstance(what, MemberSilent):
         reports.member(volume, epoch, member, f"silent for {what.seconds:.1f} s")
     elif isinstance(what, FellBack):
@@ -64,7 +64,9 @@ def publish_event(reports: Reports, volume: str, node: str, reported: DataPathEv
     if data is not None:
         reports.publish(volume, data, cause)
     if isinstance(what, ResyncStarted):
-        reports.reword(volume, member, f"the copy on {member} is being resynced")
+        reports.reword(
+            volume, ProbeName.REPLICA.of(member), f"the copy on {member} is being resynced"
+        )
     elif isinstance(what, MemberJoined):
         reports.member(volume, epoch, member, "")
     if (listener := reports.listeners.get(volume)) is not None:
