@@ -144,7 +144,7 @@ class Vote(Message, frozen=True, kw_only=True, tag="vote"):
     ] = 0.0
     kept_for: Boot = ""
     """Of a refusal: the boot that was promised the lease until work on the network is over."""
-    hears: dict[Name, Boot] | UnsetType = UNSET
+    hears: dict[str, str] | UnsetType = UNSET
     """For the leader: the nodes that have just renewed their leases here, with their boots."""
 
 
