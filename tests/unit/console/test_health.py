@@ -185,14 +185,16 @@ def test_status_counts_many_like_findings_and_stays_within_one_message():
     )
 
 
-def test_foreign_text_reaches_the_terminal_without_control_characters():
+def test_foreign_text_reaches_the_terminal_without_control_characters(capsys):
     text = "[/bold] \x1b[2J\x9b1m\u202e\nend"
     found = report(status(signal("smart-sda", reason=text, object=text)))
     shown = "".join(line.plain.strip() for line in health.render(found))
     assert shown.isprintable()
     assert "[/bold]" in shown
-    assert health._json(found).isprintable()
-    assert json.loads(health._json(found))["nodes"][0]["diagnosis"]["object"] == text
+    health.print_json(found)
+    line = capsys.readouterr().out.removesuffix("\n")
+    assert line.isprintable()
+    assert json.loads(line)["nodes"][0]["diagnosis"]["object"] == text
 
 
 def test_a_name_that_is_ambiguous_or_a_command_is_written_with_its_kind():

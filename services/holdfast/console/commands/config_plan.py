@@ -2,12 +2,10 @@
 
 from pathlib import Path
 
-import msgspec
-
 from holdfast.applied.signed import digest
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.console.apply.preparing import (
     Prepared,
     prepare,
@@ -17,7 +15,7 @@ from holdfast.console.config.validation import read_new
 from holdfast.console.deploy.running import NO_MOVES, Moving
 
 
-def as_json(prepared: Prepared) -> str:
+def _print_json(prepared: Prepared) -> None:
     """For programs."""
     report = {
         "in_use": {"number": prepared.now.number, "digest": prepared.now.digest},
@@ -31,7 +29,7 @@ def as_json(prepared: Prepared) -> str:
         "stale": prepared.stale,
         "warnings": prepared.warnings,
     }
-    return msgspec.json.encode(report).decode()
+    print_json(report)
 
 
 async def plan_(
@@ -64,7 +62,7 @@ async def plan_(
         prepared = await prepare(bus, where, new, timeout, moving)
     console = Console(soft_wrap=True)
     if json:
-        console.out(as_json(prepared))
+        _print_json(prepared)
     else:
         show(prepared, console)
     return 1 if prepared.problems else 0

@@ -4,7 +4,6 @@ import asyncio
 import re
 from collections.abc import Iterator
 
-import msgspec
 from cyclopts import App
 from rich.text import Text
 
@@ -14,7 +13,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.client.leader import read_status
 from holdfast.client.observations import read_observations
-from holdfast.client.terminal import Console
+from holdfast.client.terminal import Console, print_json
 from holdfast.console.commands.health_explain import explain
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import node_entity
@@ -68,7 +67,7 @@ async def health(
     report = layers.report(status, cluster, scope, dict(zip(live, answers, strict=True)))
     console = Console(soft_wrap=True)
     if json:
-        console.out(_json(report))
+        print_json(report)
     else:
         console.print(Text("\n").join(render(report)))
     return 1 if layers.wrong(shown) else 0
@@ -84,12 +83,6 @@ def _scope(name: str | None, status: StatusReply) -> Scope:
         return known[meant[0]]
     problem = "both a node and a group have this name" if meant else "no such node or group"
     raise HoldfastError(problem, place=name, cure=f"name one of {', '.join(meant or known)}")
-
-
-def _json(report: HealthReport) -> str:
-    """With escapes for the control characters that JSON itself allows in a string."""
-    text = msgspec.json.encode(report).decode()
-    return "".join(c if c.isprintable() or ord(c) > 0xFFFF else f"\\u{ord(c):04x}" for c in text)
 
 
 def render(report: HealthReport) -> Iterator[Text]:

@@ -4,7 +4,6 @@ import asyncio
 from datetime import UTC, datetime
 from pathlib import Path
 
-import msgspec
 from rich.console import Group
 from rich.live import Live
 from rich.markup import escape
@@ -76,7 +75,10 @@ async def status(
         view = await here.view(error.problem)
     else:
         view = await here.view("")
-    console.out(msgspec.json.encode(view).decode() if json else view.text())
+    if json:
+        print_json(view)
+    else:
+        console.out(view.text())
     return 2
 
 
@@ -103,7 +105,7 @@ async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int
     if passing and await is_starting(bus, where.cluster):
         found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))
     if json:
-        console.out(_json(reply, found, reports))
+        _print_json(reply, found, reports)
     else:
         console.print(_render(reply, found))
     return 1 if any(one.wrong for one in found) else 0
@@ -158,15 +160,17 @@ def _own_keys(folder: Path) -> list[Finding]:
     return [Finding(f"{one.describe(now)}; {CURE}", wrong=False) for one in ending(folder, now)]
 
 
-def _json(reply: StatusReply, found: list[Finding], reports: list[channels.ChannelReport]) -> str:
+def _print_json(
+    reply: StatusReply, found: list[Finding], reports: list[channels.ChannelReport]
+) -> None:
     """The reply, and beside it what is made of it."""
     extra = {
-        "channels": msgspec.to_builtins(reports),
+        "channels": reports,
         "wrong": [one.text for one in found if one.wrong],
         "critical": [{"text": one.text, "command": one.command} for one in found if one.command],
         "notes": [one.text for one in found if not one.wrong],
     }
-    return msgspec.json.encode({**msgspec.to_builtins(reply), **extra}).decode()
+    print_json(reply, **extra)
 
 
 def _render(reply: StatusReply, found: list[Finding]) -> Group:

@@ -3,11 +3,9 @@
 from collections.abc import Awaitable, Callable
 from typing import Literal
 
-import msgspec
-
 from holdfast.client.arguments import Reason
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.client.terminal import Console, report
+from holdfast.client.terminal import print_json, report
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.keys import distribution
@@ -46,7 +44,10 @@ async def clients(
     if action == "list":
         found = nbd_clients.listed(distribution.find(which).path)
         text = "\n".join(found) or "there are none: `holdfast volume clients add NAME` makes one"
-        Console().out(msgspec.json.encode({"clients": found}).decode() if json else text)
+        if json:
+            print_json(clients=found)
+        else:
+            report(text)
         return 0
     if not name:
         cure = f"`holdfast volume clients {action} NAME`"
