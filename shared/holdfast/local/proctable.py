@@ -75,12 +75,17 @@ def read(pid: int) -> Stat | None:
     return None if found.dead else found
 
 
+def thread_state(pid: int, thread: int) -> bytes:
+    """The kernel's letter for the state of a thread. Empty if that cannot be read."""
+    with contextlib.suppress(OSError):
+        line = kernel_file.read(f"/proc/{pid}/task/{thread}/stat", most=4096)
+        return line.rpartition(b") ")[2][:1]
+    return b""
+
+
 def busy(pid: int) -> bool:
     """Whether the main thread of a process runs, or waits for a processor or for storage."""
-    with contextlib.suppress(OSError):
-        line = kernel_file.read(f"/proc/{pid}/stat", most=4096)
-        return line.rpartition(b") ")[2].startswith((b"R", b"D"))
-    return False
+    return thread_state(pid, pid) in (b"R", b"D")
 
 
 def pids() -> list[int]:

@@ -69,12 +69,8 @@ class Progress:
 
 def blocked(pids: Iterable[int]) -> bool:
     """Whether a thread of these processes sleeps as one does that waits for storage. May hang."""
-    tasks = (f"/proc/{pid}/task/{one}" for pid in pids for one in proctable.threads(pid))
-    for task in itertools.islice(tasks, MOST_THREADS):
-        with contextlib.suppress(OSError):
-            if kernel_file.read(f"{task}/stat").rpartition(b") ")[2].startswith(b"D"):
-                return True
-    return False
+    states = (proctable.thread_state(pid, one) for pid in pids for one in proctable.threads(pid))
+    return b"D" in itertools.islice(states, MOST_THREADS)
 
 
 def parse_mountstats(text: str) -> dict[str, Counters]:
