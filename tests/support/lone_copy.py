@@ -1,5 +1,7 @@
 """A volume with one copy, on node a, and what its supervisor must be given."""
 
+import asyncio
+import contextlib
 from pathlib import Path
 
 from holdfast import clock
@@ -7,6 +9,7 @@ from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.storage_replication.control import Bounds, Promote
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
 from holdfast.volumes import MemberRecord, VolumeRecord
 
 VOLUME = "v1"
@@ -41,6 +44,20 @@ def lone_record(size: int, instance: str) -> VolumeRecord:
         volume=VOLUME, uuid="u", size=size, epoch=1, primary="a", in_sync=["a"],
         members={"a": MemberRecord(instance=instance)},
     )  # fmt: skip
+
+
+@contextlib.asynccontextmanager
+async def supervised(place, size, *callbacks):
+    """A running supervisor of the copy. Its data path is killed at the end."""
+    known = Known(lone_record(size, place.make_instance()))
+    paths = Supervisor(place, known, lambda _: None, *callbacks)
+    task = asyncio.create_task(paths.run())
+    try:
+        yield paths
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+        await kill(paths._process._popen.pid)
 
 
 async def lead(client: Client | None) -> None:

@@ -11,8 +11,7 @@ import pytest
 
 from holdfast.storage_replication.core import restarts
 from holdfast.storage_replication.engine.ports import DiskFailed
-from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
-from tests.support.lone_copy import Known, lead, lone_place, lone_record
+from tests.support.lone_copy import lead, lone_place, supervised
 from tests.support.nbd_client import Client
 from tests.support.replicated import MIB, Volume, running
 
@@ -78,7 +77,6 @@ async def test_the_last_copy_is_served_again_when_there_is_room(
 ) -> None:
     monkeypatch.setattr(restarts, "PAUSES", (0.5,))
     place = lone_place(tmp_path / "state", small / "a.raw", "16MiB")
-    known = Known(lone_record(SIZE, place.make_instance()))
     ends: list[str] = []
     promoted = asyncio.Event()
 
@@ -86,25 +84,19 @@ async def test_the_last_copy_is_served_again_when_there_is_room(
         await lead(paths.client)
         promoted.set()
 
-    paths = Supervisor(place, known, lambda _: None, resume, ends.append, ends.append)  # type: ignore[arg-type]
-    task = asyncio.create_task(paths.run())
-    try:
-        async with asyncio.timeout(60.0):
-            await promoted.wait()
-            with Client(place.socket) as client:
-                assert await asyncio.to_thread(fill, client) in (errno.ENOSPC, errno.EIO)
-                assert client.write(0, b"y") != 0
-            promoted.clear()
-            (small / "ballast").unlink()
-            await promoted.wait()
-            assert ends == ["its disk failed (No space left on device) and was killed"]
-            with Client(place.socket) as client:
-                assert client.read(0, MIB) == b"x" * MIB
-                assert await asyncio.to_thread(fill, client) == 0
-                assert client.flush() == 0
-    finally:
-        pid = paths.client.pid if paths.client is not None else None
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-        if pid is not None:
-            await kill(pid)
+    async with (
+        supervised(place, SIZE, resume, ends.append, ends.append) as paths,
+        asyncio.timeout(60.0),
+    ):
+        await promoted.wait()
+        with Client(place.socket) as client:
+            assert await asyncio.to_thread(fill, client) in (errno.ENOSPC, errno.EIO)
+            assert client.write(0, b"y") != 0
+        promoted.clear()
+        (small / "ballast").unlink()
+        await promoted.wait()
+        assert ends == ["its disk failed (No space left on device) and was killed"]
+        with Client(place.socket) as client:
+            assert client.read(0, MIB) == b"x" * MIB
+            assert await asyncio.to_thread(fill, client) == 0
+            assert client.flush() == 0

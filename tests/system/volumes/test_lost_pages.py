@@ -16,8 +16,8 @@ import pytest
 from holdfast.nbd_protocol import Command
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.lost_pages import LostPages
-from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, gone, kill
-from tests.support.lone_copy import Known, lead, lone_place, lone_record
+from holdfast.storage_replication.shell.replicated.supervisor import gone
+from tests.support.lone_copy import lead, lone_place, supervised
 from tests.support.nbd_client import Client, request
 from tests.system.volumes.nbdkit_device import nbdkit_device
 
@@ -83,7 +83,6 @@ async def test_a_copy_that_lost_pages_with_its_data_path_is_not_intact(
     tmp_path: Path, disk: Disk
 ) -> None:
     place = lone_place(tmp_path, disk.device, "16MiB", frozen_after=30.0)
-    known = Known(lone_record(SIZE, place.make_instance()))
     ends: list[str] = []
     resumed: asyncio.Queue[bool] = asyncio.Queue()
 
@@ -94,25 +93,19 @@ async def test_a_copy_that_lost_pages_with_its_data_path_is_not_intact(
             await lead(paths.client)
         resumed.put_nowait(True)
 
-    paths = Supervisor(place, known, lambda _: None, resume, ends.append, lambda _: None)  # type: ignore[arg-type]
-    task = asyncio.create_task(paths.run())
-    try:
-        async with asyncio.timeout(60.0):
-            assert await resumed.get()
-            assert await resumed.get()
-            assert paths.client is not None
-            pid = paths.client.pid
-            disk.failing.touch()
-            with await asyncio.to_thread(_flushing, place):
-                await asyncio.sleep(LATE / 2)  # the kernel is at it; nobody can be told yet
-                os.kill(pid, signal.SIGKILL)
-                assert await gone(pid, WITHIN)
-            disk.failing.unlink()
-            assert not await resumed.get()
+    async with (
+        supervised(place, SIZE, resume, ends.append, lambda _: None) as paths,
+        asyncio.timeout(60.0),
+    ):
+        assert await resumed.get()
+        assert await resumed.get()
+        assert paths.client is not None
+        pid = paths.client.pid
+        disk.failing.touch()
+        with await asyncio.to_thread(_flushing, place):
+            await asyncio.sleep(LATE / 2)  # the kernel is at it; nobody can be told yet
+            os.kill(pid, signal.SIGKILL)
+            assert await gone(pid, WITHIN)
+        disk.failing.unlink()
+        assert not await resumed.get()
         assert ends == ["signal 9; its disk lost some of what it was given"]
-    finally:
-        client = paths.client
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-        if client is not None:
-            await kill(client.pid)

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from holdfast.storage_replication.shell.replicated import supervisor
-from tests.support.lone_copy import Known, lead, lone_place, lone_record
+from tests.support.lone_copy import lead, lone_place, supervised
 from tests.support.nbd_client import Client
 from tests.support.waiting import until
 
@@ -46,24 +46,16 @@ def frozen(disk):
 async def served(tmp_path, disk):
     """A client of a supervised data path, and the problems that the supervisor reports."""
     place = lone_place(tmp_path / "state", disk / "a.raw", "16MiB", frozen_after=FROZEN_AFTER)
-    known = Known(lone_record(16 << 20, place.make_instance()))
     problems, promoted = [], asyncio.Event()
 
     async def resume():
         await lead(paths.client)
         promoted.set()
 
-    report = problems.append
-    paths = supervisor.Supervisor(place, known, lambda _: None, resume, report, report)
-    task = asyncio.create_task(paths.run())
-    try:
+    async with supervised(place, 16 << 20, resume, problems.append, problems.append) as paths:
         await asyncio.wait_for(promoted.wait(), 60)
         with Client(place.socket) as client:
             yield client, problems
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-        await supervisor.kill(paths._process._popen.pid)
 
 
 async def test_a_client_waits_for_a_stalled_disk_and_gets_no_error(disk, served):
