@@ -178,6 +178,15 @@ async def test_ctrl_c_ends_it_and_the_next_one_has_its_turn(cluster):
     assert leftovers(cluster, node) == []
 
 
+async def test_a_timeout_cancels_the_rehearsal(cluster):
+    node, began = await standby(cluster), wall_time()
+    done = await command(cluster, "--run", "sleep 600", "--timeout", "15s", "--json")
+    assert (done.code, json.loads(done.output)["reason"]) == (2, "no result within 15 s")
+    ended = await cluster.seen("rehearsal_finished", since=began, outcome="interrupted")
+    assert "cancelled it" in ended.data["reason"]
+    await nothing_left(cluster, node)
+
+
 async def test_the_owner_loses_power_and_no_acknowledged_write_is_lost(cluster):
     lost, node = await cluster.owner(), await standby(cluster)
     await cluster.lead_from("witness")

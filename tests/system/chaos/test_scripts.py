@@ -110,9 +110,19 @@ async def test_ctrl_c_ends_a_prompt(cluster):
     assert await says("config show") == before
 
 
+async def right_after_death(cluster, place, lines):
+    """The commands are loaded before the host dies, so they ask while it still passes for alive."""
+    calls = [build().parse_args(line.split())[:2] for line in lines]
+    await cluster.kill_host(place)
+    results = await asyncio.gather(
+        *(command(*bound.args, **bound.kwargs) for command, bound in calls), return_exceptions=True
+    )
+    await says(f"host start {place}")
+    return dict(zip(lines, results, strict=True))
+
+
 @pytest.mark.parametrize("leads", [False, True])
 async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, leads):
-    """The commands are loaded before the host dies, so they ask while it still passes for alive."""
     await cluster.healthy()
     await cluster.in_sync()
     await says("switchover ledger --to alpha")
@@ -136,11 +146,46 @@ async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, lead
         "notify list": 0,
         "volume snapshot create ledger": 0,
     }
-    calls = [build().parse_args(line.split())[:2] for line in wanted]
-    await cluster.kill_host("alpha")
-    results = await asyncio.gather(
-        *(command(*bound.args, **bound.kwargs) for command, bound in calls), return_exceptions=True
-    )
-    await says("host start alpha")
+    results = await right_after_death(cluster, "alpha", wanted)
     await says("node ready alpha")
-    assert dict(zip(wanted, results, strict=True)) == wanted
+    assert results == wanted
+
+
+@pytest.mark.parametrize("leader", ["alpha", "witness"])
+async def test_commands_work_right_after_the_death_of_the_witness(cluster, leader):
+    await cluster.healthy()
+    await cluster.in_sync()
+    await says("switchover ledger --to alpha")
+    await says(f"lead {leader} --streams")
+    wanted = {
+        "status": 1,
+        "switchover ledger --to beta": 0,
+        "config history": 0,
+        f"config apply {edited(cluster, leader)} --yes": 0,
+        f"backup {cluster.folder}/backup": 0,
+        "incidents": 0,
+    }
+    results = await right_after_death(cluster, "witness", wanted)
+    assert results == wanted
+
+
+async def test_a_watched_status_stays_json_through_a_loss_of_the_majority(cluster):
+    process = await asyncio.create_subprocess_exec(
+        "holdfast", "status", "--watch", "--json", stdout=asyncio.subprocess.PIPE
+    )
+
+    async def shows(wanted):
+        async with asyncio.timeout(120):
+            while not wanted(json.loads(await process.stdout.readline())):
+                pass
+
+    try:
+        await shows(lambda line: not line["wrong"])
+        for place in ("witness", "beta"):
+            await cluster.kill_host(place)
+        await shows(lambda line: line.get("done") is False and line["wrong"])
+        await asyncio.gather(*(says(f"host start {place}") for place in ("witness", "beta")))
+        await shows(lambda line: not line["wrong"])
+    finally:
+        process.kill()
+        await process.communicate()
