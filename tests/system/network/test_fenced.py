@@ -26,7 +26,7 @@ TIMING = PROFILES["standard"]
 PAST_TTL = 2 * TIMING.ttl
 """Seconds of a cut in which everybody who could act on it has had the time to."""
 STALL, LONGEST_STALL = 4.0, 5.0
-LOSS, LOSSY_FOR = 30, 30.0
+LOSS, HEAVY_LOSS, LOSSY_FOR = 10, 30, 30.0
 SWITCH_OUTAGE = 60.0
 
 
@@ -141,6 +141,14 @@ async def test_stall_shorter_than_the_lease_moves_nothing(
 async def test_random_loss_moves_nothing(fenced: NetworkCluster) -> None:
     async with scenario(fenced, f"{LOSS} % loss for {LOSSY_FOR:.0f} s", expect=0) as scene:
         fenced.lab.lose(LOSS)
+        await scene.last(LOSSY_FOR)
+
+
+async def test_heavy_loss_ends_with_one_owner(fenced):
+    """TCP doubles its wait after each loss, so five in a row outlast a lease."""
+    name = f"{HEAVY_LOSS} % loss for {LOSSY_FOR:.0f} s"
+    async with scenario(fenced, name, expect=range(2)) as scene:
+        fenced.lab.lose(HEAVY_LOSS)
         await scene.last(LOSSY_FOR)
 
 
