@@ -15,8 +15,6 @@ STALL = 5.0
 FLAP = (0.3, 4.0)
 """Seconds for which a flapping path is cut, and whole."""
 OF_A_PATH = (2.0, 15.0)
-HEAVY_LOSS = 20
-"""The percentage above which retransmissions may outlast a lease."""
 EVERYWHERE = ("isolate", "mute", "deafen", "freeze", "stall", "loss", "outage")
 ON_ONE_PATH = ("path cut", "path flap", "path mute", "path deafen")
 KINDS: tuple[Fencing, ...] = ("device", "watchdog", "lease-only")
@@ -64,14 +62,12 @@ def draw(seed: int, networks: tuple[str, ...]) -> Fault:
         )
     kind, long = dice.choice(EVERYWHERE), dice.random() < 0.6
     moved = int(long and kind in _MOVES_AN_OWNER and whom == "owner")
-    lasts = STALL if kind == "stall" else dice.uniform(*(LONG if long else SHORT))
-    percent = dice.randint(5, 30) if kind == "loss" else 0
     return Fault(
         kind=kind,
         whom="" if kind in ("loss", "outage") else whom,
         network="",
-        lasts=lasts,
-        percent=percent,
+        lasts=STALL if kind == "stall" else dice.uniform(*(LONG if long else SHORT)),
+        percent=dice.randint(5, 30) if kind == "loss" else 0,
         least=moved,
-        most=max(moved, int(long and (kind == "outage" or percent > HEAVY_LOSS))),
+        most=max(moved, int(long and kind == "outage")),
     )
