@@ -110,8 +110,12 @@ async def test_ctrl_c_ends_a_prompt(cluster):
     assert await says("config show") == before
 
 
-async def right_after_death(cluster, place, lines):
+async def right_after_death(cluster, place, lines, *, leader):
     """The commands are loaded before the host dies, so they ask while it still passes for alive."""
+    await cluster.healthy()
+    await cluster.in_sync()
+    await says("switchover ledger --to alpha")
+    await says(f"lead {leader} --streams")
     calls = [build().parse_args(line.split())[:2] for line in lines]
     await cluster.kill_host(place)
     results = await asyncio.gather(
@@ -121,12 +125,8 @@ async def right_after_death(cluster, place, lines):
     return dict(zip(lines, results, strict=True))
 
 
-@pytest.mark.parametrize("leads", [False, True])
-async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, leads):
-    await cluster.healthy()
-    await cluster.in_sync()
-    await says("switchover ledger --to alpha")
-    await says(f"lead {'alpha' if leads else 'witness'} --streams")
+@pytest.mark.parametrize("leader", ["witness", "alpha"])
+async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, leader):
     wanted = {
         "status": 1,
         "health": 1,
@@ -138,7 +138,7 @@ async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, lead
         "fence allow alpha": 0,
         "node drain alpha": 0,
         "config history": 0,
-        f"config apply {edited(cluster, leads)} --yes": 0,
+        f"config apply {edited(cluster, ('alpha', leader))} --yes": 0,
         f"backup {cluster.folder}/backup": 0,
         "events --group none": 0,
         "incidents": 0,
@@ -146,17 +146,13 @@ async def test_right_after_a_death_no_command_gives_a_wrong_reason(cluster, lead
         "notify list": 0,
         "volume snapshot create ledger": 0,
     }
-    results = await right_after_death(cluster, "alpha", wanted)
+    results = await right_after_death(cluster, "alpha", wanted, leader=leader)
     await says("node ready alpha")
     assert results == wanted
 
 
 @pytest.mark.parametrize("leader", ["alpha", "witness"])
 async def test_commands_work_right_after_the_death_of_the_witness(cluster, leader):
-    await cluster.healthy()
-    await cluster.in_sync()
-    await says("switchover ledger --to alpha")
-    await says(f"lead {leader} --streams")
     wanted = {
         "status": 1,
         "switchover ledger --to beta": 0,
@@ -165,7 +161,7 @@ async def test_commands_work_right_after_the_death_of_the_witness(cluster, leade
         f"backup {cluster.folder}/backup": 0,
         "incidents": 0,
     }
-    results = await right_after_death(cluster, "witness", wanted)
+    results = await right_after_death(cluster, "witness", wanted, leader=leader)
     assert results == wanted
 
 
