@@ -5,7 +5,7 @@ import contextlib
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.config.volumes import ReplicatedVolume, VolumeMember
+from holdfast.config.volumes import ReplicatedVolume, VolumeMember, size_in_bytes
 from holdfast.storage_replication.control import Bounds, Promote
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
@@ -47,9 +47,9 @@ def lone_record(size: int, instance: str) -> VolumeRecord:
 
 
 @contextlib.asynccontextmanager
-async def supervised(place, size, *callbacks):
+async def supervised(place, *callbacks):
     """A running supervisor of the copy. Its data path is killed at the end."""
-    known = Known(lone_record(size, place.make_instance()))
+    known = Known(lone_record(size_in_bytes(place.config.size), place.make_instance()))
     paths = Supervisor(place, known, lambda _: None, *callbacks)
     task = asyncio.create_task(paths.run())
     try:

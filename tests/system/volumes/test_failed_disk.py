@@ -85,7 +85,7 @@ async def test_the_last_copy_is_served_again_when_there_is_room(
         promoted.set()
 
     async with (
-        supervised(place, SIZE, resume, ends.append, ends.append) as paths,
+        supervised(place, resume, ends.append, ends.append) as paths,
         asyncio.timeout(60.0),
     ):
         await promoted.wait()

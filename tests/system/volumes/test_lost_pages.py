@@ -94,7 +94,7 @@ async def test_a_copy_that_lost_pages_with_its_data_path_is_not_intact(
         resumed.put_nowait(True)
 
     async with (
-        supervised(place, SIZE, resume, ends.append, lambda _: None) as paths,
+        supervised(place, resume, ends.append, lambda _: None) as paths,
         asyncio.timeout(60.0),
     ):
         assert await resumed.get()

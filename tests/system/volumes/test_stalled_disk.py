@@ -52,7 +52,7 @@ async def served(tmp_path, disk):
         await lead(paths.client)
         promoted.set()
 
-    async with supervised(place, 16 << 20, resume, problems.append, problems.append) as paths:
+    async with supervised(place, resume, problems.append, problems.append) as paths:
         await asyncio.wait_for(promoted.wait(), 60)
         with Client(place.socket) as client:
             yield client, problems
