@@ -151,7 +151,8 @@ UNCONFIRMED = Flow(
     made=causes.unfenced,
     prepare=causes.on_its_second_host,
     # What the order replaces, the hands' own stop of it, may end first, and nobody tells then.
-    beside=BESIDE | _NEW_BOOT | {GATE.format("source")},
+    # That stop may also time out first, if the new boot had to wait for its lease.
+    beside=BESIDE | _NEW_BOOT | {GATE.format("source"), "resource_failed-gate-stop-source"},
 )
 WORD = Flow(
     {
