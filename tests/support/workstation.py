@@ -72,10 +72,14 @@ class Workstation:
             assert time.monotonic() < deadline, said
             time.sleep(1)
 
-    def active_on(self, node: str) -> dict:
-        """The status once the only group runs there."""
-        wanted = [(node, "active")]
-        return self.status(lambda now: [(g["owner"], g["phase"]) for g in now["groups"]] == wanted)
+    def active_on(self, node: str, group: str = "") -> dict:
+        """The status once that group, or else the only one, runs there."""
+
+        def runs(now):
+            groups = (one for one in now["groups"] if group in ("", one["group"]))
+            return [(one["owner"], one["phase"]) for one in groups] == [(node, "active")]
+
+        return self.status(runs)
 
     def describe(self, more: str) -> None:
         """Add to the folder's cluster file."""

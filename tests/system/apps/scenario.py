@@ -77,14 +77,20 @@ class Scenario:
 
     def protect(self) -> None:
         command = self.application.command.replace(ADDRESS, f"{self.address}/24")
+        others = self._groups()
         with self.step("protect"):
             _say(said := self.owner.run(f"{command} --yes", within=900))
             assert _REHEARSED.search(said), "the rehearsal of a sound standby has not passed"
             self.client.address = self.address
-            (group,) = self.site.desk.active_on(self.owner.name)["groups"]
-            self.group = group["group"]
+            (self.group,) = self._groups() - others
+            self.site.desk.active_on(self.owner.name, self.group)
             self.application.once_protected(self.owner)
         self.site.desk.status()
+
+    def _groups(self) -> set[str]:
+        return {
+            one["group"] for one in self.site.desk.status(lambda now: "groups" in now)["groups"]
+        }
 
     def switch_over(self) -> None:
         with self.step("switchover"):
