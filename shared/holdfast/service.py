@@ -36,6 +36,7 @@ from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.boot import boot_id
 from holdfast.local.heartbeat import ADDRESS, Heartbeat
 from holdfast.local.image import OUTLIVED
+from holdfast.local.memory_lock import lock_used_pages
 from holdfast.local.state_folder import ALIVE, StateFolder
 from holdfast.local.stopping import end, unless_stopping, until_stopped
 from holdfast.local.threads import Loop
@@ -206,6 +207,7 @@ def run(
     A cluster file that cannot be used counts only if there never was one that could.
     """
     gc.freeze()  # what was imported stays, so no collection needs to scan it
+    lock_used_pages()
     settings = arguments(service)
     log_to_stderr(settings)
     try:
