@@ -2,9 +2,11 @@
 
 import asyncio
 import os
+import re
 import signal
 from functools import partial
 from operator import contains
+from pathlib import Path
 
 import pytest
 
@@ -70,6 +72,17 @@ async def adopted(cluster: RunningCluster, owner: str, pid: int, since: str) -> 
         "resource_started", since=since, node=owner, resource="web", adopted=True
     )
     assert seen.data["instance"].startswith(f"{pid}:")
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(os.geteuid() != 0, reason="locking memory needs root")
+async def test_services_lock_their_code_and_workloads_do_not(cluster):
+    def locked(pid):
+        return int(re.search(r"Locked:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[1])
+
+    owner = await cluster.owner()
+    assert [one for one in SERVICES if not locked(cluster.pid(owner, one))] == []
+    assert not locked(await cluster.workload())
 
 
 @pytest.mark.slow
