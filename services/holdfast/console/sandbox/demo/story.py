@@ -32,6 +32,7 @@ WRITES_BEFORE = 20
 """Entries that must be acknowledged before and after each failure."""
 MOST_RESENT = 16 * 1024 * 1024
 """Bytes: a quarter of the volume, of which the ledger fills far less."""
+_NOT_IN_SYNC = "the volume's two copies are not in sync"
 
 
 @dataclass
@@ -134,7 +135,7 @@ class Story:
         await self._watcher.start(follow)
         await self._observer.start(self._stage.observer())
         await self._writes(WRITES_BEFORE)
-        await self._until(in_sync)
+        await self._until(in_sync, _NOT_IN_SYNC)
         self._screen.note("its volume is in sync: every write is on alpha and on beta")
         if self._worst:
             self._screen.step("making alpha leader of everything: owner, decider, JetStream")
@@ -145,14 +146,14 @@ class Story:
 
     async def _on_alpha(self) -> int:
         """Have the ledger run on alpha, and return its epoch. A busy alpha may have lost it."""
-        status = await self._until(_runs)
+        status = await self._until(_runs, "the ledger does not run")
         if self._owner(status)[0] != "alpha":
             await self._move_to_alpha()
-            status = await self._until(_runs)
+            status = await self._until(_runs, "the ledger does not run")
         return int(status["groups"][0]["epoch"])
 
     async def _move_to_alpha(self) -> None:
-        await self._until(in_sync)
+        await self._until(in_sync, _NOT_IN_SYNC)
         command = self._stage.holdfast("switchover", "ledger", "--to", "alpha")
         code, result = await run(command, timeout=SETTLE_TIMEOUT)
         if code != 0:
@@ -164,7 +165,9 @@ class Story:
         )
         if code != 0:
             raise DemoFailed(f"{place} did not become leader: {result}")
-        status = await self._until(lambda status: bool(status["leader"] == place))
+        status = await self._until(
+            lambda status: status["leader"] == place, f"{place} does not lead"
+        )
         self._screen.note(f"decider leader {status['leader']}, term {status['leader_term']}")
 
     def _ledger_pid(self, node: str) -> int:
@@ -215,7 +218,7 @@ class Story:
 
     async def _kill_the_host(self) -> None:
         self._screen.step("killing the whole host alpha (SIGKILL): its nats-server, too")
-        await self._until(in_sync)  # the ledger may have moved since the prologue
+        await self._until(in_sync, _NOT_IN_SYNC)  # the ledger may have moved since the prologue
         since = len(self._watcher.seen)
         await self._observer.mark("host killed")
         await self._stage.kill_host("alpha")
@@ -247,7 +250,8 @@ class Story:
         status = await self._until(
             lambda status: all(
                 node["state"] == "alive" and node["lease_valid"] for node in status["nodes"]
-            )
+            ),
+            "a host is silent or has no lease",
         )
         owner, phase = self._owner(status)
         self._promise(
@@ -262,7 +266,8 @@ class Story:
         sent = await bytes_resent(self._watcher, "alpha", since=since)
         took = time.monotonic() - began
         await self._writes(WRITES_BEFORE)
-        await self._until(in_sync)  # the status follows the copies' pulses, not the event
+        # The status follows the copies' pulses, not the event.
+        await self._until(in_sync, _NOT_IN_SYNC)
         self._screen.note(f"in sync after {took:.1f} s; {sent / 1024:.0f} KiB of 64 MiB sent")
         self._promise(
             "a returning copy gets what it missed, and only that",
@@ -361,17 +366,17 @@ class Story:
                 raise DemoFailed("the ledger acknowledges nothing")
             await asyncio.sleep(POLL)
 
-    async def _until(self, wanted: Any) -> dict[str, Any]:
+    async def _until(self, wanted: Any, otherwise: str) -> dict[str, Any]:
         deadline, last = time.monotonic() + SETTLE_TIMEOUT, ""
         command = self._stage.holdfast("status", "--json")
         while time.monotonic() < deadline:
             result = await ask(command, timeout=COMMAND_TIMEOUT)
-            last = result.output or result.remarks
             status: dict[str, Any] = result.json() if result.output.strip() else {}
             if status.get("groups") and wanted(status):
                 return status
+            last = "" if status.get("groups") else result.output or result.remarks
             await asyncio.sleep(POLL)
-        raise DemoFailed(f"the cluster did not settle within {SETTLE_TIMEOUT:.0f} s: {last}")
+        raise DemoFailed(f"{otherwise} after {SETTLE_TIMEOUT:.0f} s\n{last}".strip())
 
     @staticmethod
     def _owner(status: dict[str, Any]) -> tuple[str | None, str]:
