@@ -74,8 +74,13 @@ async def adopted(cluster: RunningCluster, owner: str, pid: int, since: str) -> 
     assert seen.data["instance"].startswith(f"{pid}:")
 
 
+def has_cap_ipc_lock():
+    effective = re.search(r"CapEff:\s+(\w+)", Path("/proc/self/status").read_text())[1]
+    return bool(int(effective, 16) & 1 << 14)
+
+
 @pytest.mark.slow
-@pytest.mark.skipif(os.geteuid() != 0, reason="locking memory needs root")
+@pytest.mark.skipif(not has_cap_ipc_lock(), reason="locking memory needs CAP_IPC_LOCK")
 async def test_services_lock_their_code_and_workloads_do_not(cluster):
     def locked(pid):
         return int(re.search(r"Locked:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())[1])
