@@ -163,9 +163,9 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
 
 def test_the_idle_cost_in_the_readme_is_that_of_the_benchmark() -> None:
     readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
-    assert re.search("four to five times the processor time.*about as much memory", readme)
+    assert re.search("about four times the processor time.*about as much memory", readme)
     processor, _, memory = re.findall(r"\| \*\*(\d+\.\d+)\*\* \|", _text("benchmarks/idle.md"))
-    assert 4 <= float(processor) <= 5
+    assert round(float(processor)) == 4
     assert 0.9 <= float(memory) <= 1.1
 
 
