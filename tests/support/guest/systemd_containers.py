@@ -32,6 +32,10 @@ def engine(tmp_path_factory):
         yield started
 
 
+def listed(engine):
+    return [one["Names"] for one in engine.ask("GET", "/containers/json")]
+
+
 @pytest.mark.parametrize("by", ["stop", "lease"])
 @pytest.mark.parametrize("name", SERVICES)
 async def test_the_container_ends_with_its_unit(engine, resource, name, by):
@@ -40,7 +44,7 @@ async def test_the_container_ends_with_its_unit(engine, resource, name, by):
     await unit.start()
     await until(workers, within=WITHIN)
     if by == "lease":
-        await until(lambda: len(engine.ask("GET", "/containers/json")) == 2, within=WITHIN)
+        await until(lambda: len(listed(engine)) == 2, within=WITHIN)
         await unit.tracker.trace(unit.known)  # now, instead of at its next turn
         unit.restart_recovery()
         (first,) = workers()
@@ -48,4 +52,5 @@ async def test_the_container_ends_with_its_unit(engine, resource, name, by):
         await until(lambda: first not in workers(), within=20)
     assert (await unit.stop()).killed
     assert not workers()
-    assert [one["Names"] for one in engine.ask("GET", "/containers/json")] == [["/bystander"]]
+    # The engine's list can lag behind its reply to a stop (moby/moby#50133).
+    await until(lambda: listed(engine) == [["/bystander"]], within=WITHIN)
