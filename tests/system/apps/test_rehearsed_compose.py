@@ -39,7 +39,8 @@ MISTAKES = {
     ),
     "image": Mistake(
         "shop",
-        "docker run --name other --user 0 shop:1 busybox rm /run-db; "
+        # With a network, docker0 would still be UP for a moment when the traces are taken.
+        "docker run --name other --network none --user 0 shop:1 busybox rm /run-db; "
         f"docker commit --change 'USER postgres' other shop:1; docker rm other; {CREATE}",
         f"docker load --input {IMAGE}; {CREATE}; docker image prune --force",
         "no program /run-db",
