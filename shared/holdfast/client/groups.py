@@ -170,6 +170,10 @@ async def _begin(bus: Bus, request: GroupRequest, timeout: float) -> Begun | Ref
     after: StatusReply | None = await read_status(bus, brief=True)
     if moved := any(one and _moves(one, request) for one in (before, after)):
         after = await status_where(bus, lambda now: not _moves(now, request), timeout, brief=True)
+    if after and _report_lags(after, request):
+        within = min(timeout, UNDER_WAY_WITHIN)
+        later = status_where(bus, lambda now: not _report_lags(now, request), within, brief=True)
+        after = await later or after
     if after and (group := as_requested(after, request)):
         return group
     return await ask_with_retries(bus, request, timeout) if moved and after else reply
@@ -204,6 +208,16 @@ def _moves(status: StatusReply, request: GroupRequest) -> bool:
         return group.migration.target == request.target
     doubted = {one.node for one in status.nodes if one.state != "alive" and one.lease_valid}
     return group.storing or group.phase in _WAITS or group.owner in doubted
+
+
+def _report_lags(status: StatusReply, request: GroupRequest) -> bool:
+    """Whether the confirmation of the requested start may have overtaken the owner's pulse."""
+    return request.action != "stop" and any(
+        (one.group, one.phase) == (request.group, "active")
+        and request.target in (None, one.owner)
+        and one.reported in ("stopped", "starting")
+        for one in status.groups
+    )
 
 
 def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:

@@ -1,6 +1,8 @@
 """`holdfast stop`: it is done when the group is stopped, and nothing less."""
 
-from holdfast.client.groups import Outcome, Progress, ended, waiting
+import pytest
+
+from holdfast.client.groups import Outcome, Progress, ended, request_and_wait, waiting
 from holdfast.failover_decider.status.reply import status
 from holdfast.wire import Begun, GroupRequest, GroupStatus, StatusReply
 from tests.support.decider_world import World, cluster
@@ -90,3 +92,24 @@ def test_who_waits_is_told_for_what() -> None:
     progress = Progress("g0")
     _, said = followed(world, progress)
     assert said[0] == "it is being stopped on alpha"
+
+
+@pytest.mark.parametrize("action", ["switchover", "start"])
+async def test_a_request_succeeds_while_the_record_is_ahead_of_the_pulse(action, monkeypatch):
+    class Leader:
+        async def request(self, _subject, request, _reply, **_options):
+            if isinstance(request, GroupRequest):
+                return world.ask(request.action, request.target)
+            world.run(0.001)
+            return status(world.deciders[world.leader()], world.now)
+
+    monkeypatch.setattr("holdfast.client.leader.POLL", 0.0)
+    world = World(cluster())
+    world.run(30.0)
+    world.ask("switchover")
+    while waiting(shown(world)):
+        world.run(0.001)
+    assert (shown(world).owner, shown(world).runs) == ("beta", False)
+    request = GroupRequest(action=action, group="g0", target="beta", operator="ann")
+    outcome = await request_and_wait(Leader(), request, 10.0, quiet=True, itself=False)
+    assert (outcome.done, outcome.changed, outcome.owner) == (True, False, "beta"), outcome
