@@ -22,7 +22,7 @@ class Supervised:
     def _build(self):
         journal = Journal(self._folder)
         self._dead_man = DeadMan()
-        self._dead_man.arm(clock.monotonic() + 3600.0)
+        self.grant_lease()
         self._dead_man.start()
         self.log = journal.logs / "web.server.log"
         site = Site("alpha", "boot", self.log, self._dead_man, lambda _: None, None, self._volumes)
@@ -49,6 +49,9 @@ class Supervised:
         self.close()
         self._build()
         self.kind.hold(self.known)
+
+    def grant_lease(self):
+        self._dead_man.arm(clock.monotonic() + 3600.0)
 
     def end_lease(self):
         self._dead_man.arm(0.0)

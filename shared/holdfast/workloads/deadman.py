@@ -85,7 +85,7 @@ class DeadMan:
     def cut_off(self, name: str, sever: Callable[[], None]) -> None:
         """Something lives that is no process of ours: it is cut off with the lease."""
         with self._lock:
-            self._cuts[name] = sever
+            self._cuts[name] = functools.partial(sever)  # a new object for each start
             self._set_alarm()
 
     def let_go(self, name: str) -> None:
@@ -142,6 +142,10 @@ class DeadMan:
         self._alarm.wait()
 
     def _kill_all(self, failed: dict[str, str]) -> None:
+        """A round can outlast a stop and the next start, which has the same name and control group.
+
+        So each resource is looked up again just before it is killed.
+        """
         with self._lock:
             doomed, cuts = dict(self._held), dict(self._cuts)
         # First what cannot hang: reading the environment of one that hangs may.
@@ -151,6 +155,9 @@ class DeadMan:
                 with _noting(failed, token):
                     self._kill(token, workload, find)
         for name, sever in cuts.items():
+            with self._lock:
+                if self._cuts.get(name) is not sever:
+                    continue
             with _noting(failed, name):
                 sever()
 
@@ -163,12 +170,14 @@ class DeadMan:
             present = find(workload)
         finally:
             with self._lock:
-                if (present is None or present) and token in self._held:
+                held = token in self._held
+                if held and (present is None or present):
                     # Noted before the deed, because whoever sees the death may ask at once.
                     self._killed.add(token)
-            if workload.cgroup is not None:
+            if held and workload.cgroup is not None:
                 workload.cgroup.kill()
-        processes.kill_each(present)
+        if held:
+            processes.kill_each(present)
 
 
 @contextlib.contextmanager
