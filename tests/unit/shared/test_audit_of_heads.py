@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from holdfast.console.provision.operators import new_seed
 from holdfast.events import ChainHead, Draft, seal
 from holdfast.events.audit import Audit, Kind
+from holdfast.events.audit.verify import OUT_OF_ORDER
 from holdfast.events.chain import head_after
 from holdfast.events.envelope import compute_hash
 from holdfast.events.signatures import RequestProof
@@ -177,6 +178,20 @@ def test_whatever_retention_drops_is_no_finding_also_after_lost_disks(cluster):
     rest = cluster.record[3:]
     assert cluster.finds(rest, whole=False, signed=True) == set()
     assert cluster.finds(rest, whole=False, signed=True, least_size=10**6) == {Kind.UNSIGNED}
+
+
+def test_a_full_record_may_begin_with_an_event_that_was_stored_late(cluster):
+    late = cluster.record[4]
+    cluster.emit(NOTIFIER, cause=cluster.record[-1].id)
+    assert cluster.finds([late, cluster.record[-1]], whole=False) == set()
+
+
+def test_a_full_record_misses_a_producer_that_spoke_after_its_beginning(cluster):
+    cluster.emit(NOTIFIER, OUT_OF_ORDER)
+    cluster.emit(MONITOR)
+    cluster.emit(NOTIFIER)
+    rest = without(cluster.record[1:], MONITOR)
+    assert cluster.finds(rest, whole=False) == {Kind.MISSING_PRODUCER}
 
 
 def test_a_full_record_hides_no_gap_by_its_order(cluster):

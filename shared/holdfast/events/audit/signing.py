@@ -61,8 +61,8 @@ class Signing:
     def verify(self, chains: dict[str, Chain], ends: list[Head], *, begins: str) -> list[Finding]:
         """All that is wrong.
 
-        `ends`: what acknowledgements name as left. `begins`: the time of the first event, if older
-        ones were dropped.
+        `ends`: what acknowledgements name as left. `begins`: when the record begins, if older
+        events were dropped.
         """
         findings = list(self._false)
         for source in sorted(chains):

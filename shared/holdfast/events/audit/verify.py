@@ -13,12 +13,16 @@ from holdfast.keys.operators import Operators
 from holdfast.structs import replace
 from holdfast.wire.audit import Heads, LossRequest
 
+OUT_OF_ORDER = 1000
+"""A producer may store its events late, so a dropped event can be newer than the first that is
+left. The newest among this many first events counts as the beginning of the record."""
+
 
 class Audit:
     """Feed it every message of the record, then ask for the report.
 
     `whole` is False for a record that was full and dropped its oldest events: then chains may
-    begin late and causes may be older than the first event fed, which must be the oldest.
+    begin late and causes may be older than the first events fed, which must be the first stored.
     `operators` is their list, or just their public keys; None: they are not known here, and
     whose the keys are that signed is left open. `keys` is the same for the producers.
     `heads` is what places remembered before the record was read.
@@ -58,8 +62,9 @@ class Audit:
     def add(self, envelope: Envelope) -> None:
         """Take one event in, in any order."""
         self.events += 1
-        if not self._whole and not self._oldest:
-            self._oldest, self._begins = envelope.id, envelope.time
+        if not self._whole and self.events <= OUT_OF_ORDER:
+            self._oldest = max(self._oldest, envelope.id)
+            self._begins = max(self._begins, envelope.time)
         self._chains.add(envelope)
         self._signing.add(envelope)
         self._causes.add(envelope)
