@@ -222,6 +222,8 @@ def start(files: Files, environment: str, services: list[str]) -> None:
             cure = f"remove that ExecStart; `systemctl cat {unit_name(one)}` shows it"
             raise Failed(f"a drop-in gives {unit_name(one)} another program", cure)
         (ETC / "started" / one).unlink(missing_ok=True)
+        # A unit at its start limit refuses a restart. Exit code 1: the unit is not loaded.
+        run("systemctl", "reset-failed", unit_name(one), codes=(0, 1))
         run(
             "systemctl",
             "restart",
