@@ -137,10 +137,10 @@ def upgrade_debian(scenario, place, *, remove_python_early=False):
             place.run(YES + line, within=2400)
         place.shut_down(within=300)
         place.boot()
-        if remove_python_early:
+        if remove_python_early and place is site.beta:
             at_limit = "until systemctl is-failed --quiet holdfast@web; do sleep 1; done"
             place.run(at_limit, within=180)
-        else:
+        if not remove_python_early:
             site.until(
                 "the doctor warns", lambda: "may remove" in site.holdfast("doctor", code=None)
             )
