@@ -137,9 +137,11 @@ def upgrade_debian(scenario, place, *, remove_python_early=False):
             place.run(YES + line, within=2400)
         place.shut_down(within=300)
         place.boot()
-        if remove_python_early and place is site.beta:
-            at_limit = "until systemctl is-failed --quiet holdfast@web; do sleep 1; done"
-            place.run(at_limit, within=180)
+        if remove_python_early and place is site.beta:  # alpha does not serve the page
+            site.until(
+                "the page's unit is at its start limit",
+                lambda: place.does("systemctl is-failed holdfast@web")[0] == 0,
+            )
         if not remove_python_early:
             site.until(
                 "the doctor warns", lambda: "may remove" in site.holdfast("doctor", code=None)
