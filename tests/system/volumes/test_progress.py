@@ -53,7 +53,8 @@ def test_the_lag_is_told_each_second(tmp_path: Path) -> None:
 def test_when_a_resync_ends_is_told_early(tmp_path: Path) -> None:
     """Within a factor of two after its first third, and about right afterwards."""
     size = 512 * MIB
-    with running(Volume(tmp_path, size=size)) as volume:
+    bounds = Bounds(resync_max_rate=size // 8)  # a fast machine would finish between two reports
+    with running(Volume(tmp_path, size=size, bounds=bounds)) as volume:
         volume.settled()
         replica = volume.nodes["b"]
         replica.end()
