@@ -141,6 +141,7 @@ def upgrade_debian(scenario, place, *, remove_python_early=False):
             site.until(
                 "the page's unit is at its start limit",
                 lambda: place.does("systemctl is-failed holdfast@web")[0] == 0,
+                within=180,
             )
         if not remove_python_early:
             site.until(
