@@ -91,9 +91,9 @@ and a witness on one machine with two cores. The expected [cause](../causes.md) 
 `tests/system/causes/table.py` are model-labelled. They were written down before the rows ran, and
 the product was then corrected against them. So the score shows that these cases work, and does not
 predict the share of real incidents. On an overloaded machine, rows of the stage `kernel` fail.
-A host that runs out of memory sometimes stands still for longer than its lease. The cause is then
-`host_lost`, with the lack of memory only in its reason, and that row is wrong. The group may then
-move instead of being restarted, which counts as a harmful action.
+Holdfast's services lock their code in memory, but the bus server does not. If a lack of memory
+stalls a host for longer than its lease, the cause is `host_lost`, and the group may move instead of
+being restarted, which counts as a harmful action.
 
 A fault is right if the cause and the action are the expected ones, the diagnosis names the faulty
 object, and the finding clears by itself afterwards. The cause is that of the last `cause_diagnosed`

@@ -4,12 +4,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from holdfast import clock
 from holdfast.events.fields import Health, Layer
 from holdfast.ids import uuid7
 from holdfast.monitor.core import signals, strain
 from holdfast.monitor.core.neighbours import MEBIBYTE, Usage, User, busiest, used_before
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.core.strain import Findings, Limits, Reading, Task, judge
+from holdfast.monitor.shell.probes.base import host_subject
+from holdfast.monitor.shell.probes.strain import StrainProbe
 from holdfast.structs import replace
 
 ONE_CPU = frozenset({0})
@@ -148,3 +151,17 @@ def test_a_parent_is_not_blamed_for_what_its_ended_children_used_earlier():
         13: Usage("cc", 10, 7.0),
     }
     assert used_before(before, {1, 10, 13}) == {10: 43.0, 13: 7.0}
+
+
+@pytest.mark.parametrize(("in_a_row", "closed"), [(1, ["own-load"]), (strain.NEAR_IN_A_ROW, [])])
+async def test_a_finding_is_kept_open_only_by_what_would_open_it(monkeypatch, in_a_row, closed):
+    now = 0.0
+    monkeypatch.setattr(clock, "monotonic", lambda: now)
+    monkeypatch.setattr(strain, "judge", lambda *_: strain.Strain("cpu", 0.9, "own"))
+    probe = StrainProbe(host_subject("alpha", "own-load"), "web/server", {})
+    assert await probe.end("http-1", Reading(at=now - 1), timed_out=True)
+    now = strain.LINGER - 1
+    probe.prompt("http-1")
+    for _ in range(in_a_row):
+        await probe.end("http-1", Reading(at=now - 1), timed_out=False)
+    assert probe.findings.close(strain.LINGER) == closed

@@ -126,7 +126,7 @@ class StrainProbe:
 
     async def _count(self, check: str, found: Strain | None, needed: int) -> bool:
         self._in_a_row[check] = self._in_a_row.get(check, 0) + 1 if found else 0
-        if found is None or (self._in_a_row[check] < needed and not self.findings):
+        if found is None or self._in_a_row[check] < needed:
             return False
         async with self._naming:
             probe = {"limit": ProbeName.OWN_LIMIT, "own": ProbeName.OWN_LOAD}.get(
