@@ -93,7 +93,9 @@ the product was then corrected against them. So the score shows that these cases
 predict the share of real incidents. On an overloaded machine, rows of the stage `kernel` fail.
 Holdfast's services lock their code in memory, but the bus server does not. If a lack of memory
 stalls a host for longer than its lease, the cause is `host_lost`, and the group may move instead of
-being restarted, which counts as a harmful action.
+being restarted, which counts as a harmful action. The lasting neighbour has three times the
+processor weight of Holdfast's services, and can cost the host its lease too. The group then moves
+late, and under another cause.
 
 A fault is right if the cause and the action are the expected ones, the diagnosis names the faulty
 object, and the finding clears by itself afterwards. The cause is that of the last `cause_diagnosed`
