@@ -21,7 +21,8 @@ _BOOT = """
 root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
 exec systemd-nspawn --directory="$root" --register=no --keep-unit --link-journal=no \
-    --resolv-conf=off --timezone=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
+    --resolv-conf=off --timezone=off --console=read-only \
+    --capability=CAP_NET_ADMIN,CAP_IPC_LOCK "$@" \
     --system-call-filter="@keyring bpf fanotify_init fanotify_mark open_by_handle_at" \
     --boot -- --unit=multi-user.target --show-status=no
 """

@@ -23,7 +23,8 @@ cd "$room"; mkdir up work root
 mount -t overlay overlay -o lowerdir=/,upperdir=up,workdir=work root
 sh "$here/fresh-systemd" "$room/root"
 SYSTEMD_NSPAWN_TMPFS_TMP=0 exec systemd-nspawn --directory=root --register=no --keep-unit \
-    --link-journal=no --resolv-conf=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
+    --link-journal=no --resolv-conf=off --console=read-only \
+    --capability=CAP_NET_ADMIN,CAP_IPC_LOCK "$@" \
     --system-call-filter="@keyring bpf" --boot -- --unit=lab.service --show-status=no
 """
 # A new mount namespace copies the mounts of another suite's cluster, and keeps its volumes busy.
