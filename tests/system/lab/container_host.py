@@ -15,14 +15,12 @@ from pathlib import Path
 
 from tests.support import lab
 from tests.system.lab.machines import BOOTS_WITHIN, HERE, LAN, OUT, SAN
-from tests.system.lab.system_container import SystemContainer
+from tests.system.lab.system_container import NSPAWN, SystemContainer
 
-_BOOT = """
+_BOOT = f"""
 root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
-exec systemd-nspawn --directory="$root" --register=no --keep-unit --link-journal=no \
-    --resolv-conf=off --timezone=off --console=read-only \
-    --capability=CAP_NET_ADMIN,CAP_IPC_LOCK "$@" \
+exec {NSPAWN} --directory="$root" --timezone=off "$@" \
     --system-call-filter="@keyring bpf fanotify_init fanotify_mark open_by_handle_at" \
     --boot -- --unit=multi-user.target --show-status=no
 """

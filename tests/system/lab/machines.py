@@ -112,6 +112,11 @@ class Machine:
         """The ends of files, if it runs."""
         return f"{self.name}:\n{self.does(f'tail -n 15 {files}')[1]}" if self._guest else ""
 
+    def locks_memory(self, unit: str) -> bool:
+        """Whether the main process of `unit` has locked pages."""
+        pid = f"$(systemctl show --value --property MainPID {unit})"
+        return int(self.run(f"grep VmLck /proc/{pid}/status").split()[1]) > 0
+
     def cut_power(self) -> None:
         """Off, at once, in the middle of everything."""
         if guest := self._guest:  # the power switch calls this from other threads

@@ -15,16 +15,18 @@ from tests.support import lab
 from tests.support.uml import Guest
 from tests.system.lab.machines import BOOTS_WITHIN, HERE, LAN, OUT, Machine
 
+NSPAWN = (
+    "systemd-nspawn --register=no --keep-unit --link-journal=no --resolv-conf=off"
+    " --console=read-only --capability=CAP_NET_ADMIN,CAP_IPC_LOCK"
+)
 # In a mount namespace of its own. Its root is this machine's, under an overlay in memory.
-_BOOT = """
+_BOOT = f"""
 room=$1 here=$2; shift 2
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run; mount -t tmpfs room "$room"
 cd "$room"; mkdir up work root
 mount -t overlay overlay -o lowerdir=/,upperdir=up,workdir=work root
 sh "$here/fresh-systemd" "$room/root"
-SYSTEMD_NSPAWN_TMPFS_TMP=0 exec systemd-nspawn --directory=root --register=no --keep-unit \
-    --link-journal=no --resolv-conf=off --console=read-only \
-    --capability=CAP_NET_ADMIN,CAP_IPC_LOCK "$@" \
+SYSTEMD_NSPAWN_TMPFS_TMP=0 exec {NSPAWN} --directory=root "$@" \
     --system-call-filter="@keyring bpf" --boot -- --unit=lab.service --show-status=no
 """
 # A new mount namespace copies the mounts of another suite's cluster, and keeps its volumes busy.

@@ -37,8 +37,7 @@ def test_the_owner_loses_power(shop):
         old.cut_power()
     shop.reboot(old)
     assert shop.settled()[0] is new
-    pid = "$(systemctl show --value --property MainPID holdfast@recovery)"
-    assert int(old.run(f"grep VmLck /proc/{pid}/status").split()[1]), "its code is not locked"
+    assert old.locks_memory("holdfast@recovery")
 
 
 def test_the_owner_shuts_down(shop):

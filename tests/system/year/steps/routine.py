@@ -146,9 +146,7 @@ def upgrade(site: Site) -> None:
         for program in site.machines[place].run(f"ps -ww -o args= -p $({pids})").splitlines():
             assert release in program, f"{place} still runs {program}"
     for host in site.model.hosts:
-        pid = "$(systemctl show --value -p MainPID holdfast@recovery)"
-        locked = site.machines[host].run(f"grep VmLck /proc/{pid}/status").split()[1]
-        assert int(locked), f"the recovery service of {host} has not locked its code"
+        assert site.machines[host].locks_memory("holdfast@recovery"), host
 
 
 @step(1)
