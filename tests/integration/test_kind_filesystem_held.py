@@ -261,15 +261,16 @@ def bind_namespace(make, pin):
 def test_a_namespace_that_is_only_bound_to_a_file(task, tmp_path, predicted, locked):
     (pins := tmp_path / "pins").mkdir()
     run("mount", "--make-private", "-t", "tmpfs", "pins", pins)
-    (pin := pins / "pin").touch()
+    (pin := pins / "a pin").touch()
     plain = partial(user, "/", "unshare", "--mount")
     bind_namespace(partial(sandbox, task, tmp_path, sys.executable) if locked else plain, pin)
     if locked:
         (text,) = predicted(task)
-        assert text.endswith(f"run `umount {pin}`")
-        with pytest.raises(Problem, match=f"run `umount {pin}`"):
+        cure = text.split("`")[-2]
+        with pytest.raises(Problem, match=f"run `{cure}`"):
             unmounting.stop(replace(task, stop_timeout=0.5))
-        run("umount", pin)
+        with pin.open():  # as the search of another resource does
+            run("sh", "-c", cure)
     assert predicted(task) == []
     unmounting.stop(task)
     assert not block_device.held(block_device.number(task.device))

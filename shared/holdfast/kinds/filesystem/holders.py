@@ -66,7 +66,7 @@ def _of_copy(copy: Placed, left: Remains) -> Iterator[Holder]:
         remains.unreachable(copy) or namespaces.locked(space, copy.mount)
     ):
         if space.bound:
-            yield _held(f"{copy} cannot be unmounted", "umount", space.bound)
+            yield _held(f"{copy} cannot be unmounted", *space.unbind_command)
         yield from (_of_process(one) for one in spared)
 
 

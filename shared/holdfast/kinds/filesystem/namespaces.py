@@ -34,6 +34,11 @@ class Namespace:
     bound: str = ""
     """A file to which it is bound."""
 
+    @property
+    def unbind_command(self) -> tuple[str, ...]:
+        """The unmount is lazy, because each search for namespaces has the file open briefly."""
+        return "umount", "--lazy", self.bound
+
     def __str__(self) -> str:
         kept = f"bound to {self.bound}" if self.bound else f"of process {min(self.pids)}"
         return f"the mount namespace {kept}"

@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import os
+import shlex
 import signal
 import subprocess
 import time
@@ -194,7 +195,7 @@ class _Ending:
         how = f"keeps a locked copy at {placed.mount.point}"
         found = users.described((pid, how) for pid in space.pids)
         if space.bound:
-            return f"{placed} cannot be unmounted: run `umount {space.bound}`"
+            return f"{placed} cannot be unmounted: run `{shlex.join(space.unbind_command)}`"
         if not any(one.spared for one in found):  # else the others would be ended in vain
             self._end(found)
         return f"{placed} cannot be unmounted: {_who(found, [])}"
