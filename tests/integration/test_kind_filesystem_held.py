@@ -257,11 +257,17 @@ def bind_namespace(make, pin):
     pytest.fail("no namespace could be bound")
 
 
-@pytest.mark.parametrize("locked", [False, True])
-def test_a_namespace_that_is_only_bound_to_a_file(task, tmp_path, predicted, locked):
+@pytest.fixture
+def pin(task, tmp_path):
+    """A file to which a namespace can be bound. The teardown of `task` unmounts both."""
     (pins := tmp_path / "pins").mkdir()
     run("mount", "--make-private", "-t", "tmpfs", "pins", pins)
-    (pin := pins / "a pin").touch()
+    (file := pins / "a pin").touch()
+    return file
+
+
+@pytest.mark.parametrize("locked", [False, True])
+def test_a_namespace_that_is_only_bound_to_a_file(task, tmp_path, pin, predicted, locked):
     plain = partial(user, "/", "unshare", "--mount")
     bind_namespace(partial(sandbox, task, tmp_path, sys.executable) if locked else plain, pin)
     if locked:
@@ -274,6 +280,42 @@ def test_a_namespace_that_is_only_bound_to_a_file(task, tmp_path, predicted, loc
     assert predicted(task) == []
     unmounting.stop(task)
     assert not block_device.held(block_device.number(task.device))
+
+
+@pytest.mark.parametrize("kept_by", ["file", "descriptor"])
+@pytest.mark.parametrize("ends", ["during the search", "after the search"])
+def test_a_namespace_is_reached_after_its_last_member(
+    task, tmp_path, pin, monkeypatch, kept_by, ends
+):
+    bind_namespace(partial(sandbox, task, tmp_path, sys.executable), pin)
+    name, read = f"mnt:[{pin.stat().st_ino}]", mounts.read
+
+    def end_member_first(*path):
+        if path == (Path(f"/proc/{member.pid}/mountinfo"),):
+            member.kill()
+            member.wait(10)
+        return read(*path)
+
+    with pin.open():
+        with user("/", "nsenter", f"--mount={pin}") as member:
+            if kept_by == "descriptor":
+                run("umount", "--lazy", pin)
+            if ends == "during the search":
+                monkeypatch.setattr(mounts, "read", end_member_first)
+            (space,) = [one for one in namespaces.find(descriptors=True) if one.name == name]
+        assert namespaces.locked(space, mounts.at(space.table, f"{tmp_path}/inside"))
+
+
+def test_a_search_survives_the_signal_that_ends_the_members_of_a_namespace(monkeypatch):
+    enter = mounts.enter_namespace
+
+    def enter_and_be_signalled(descriptor):
+        enter(descriptor)
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    monkeypatch.setattr(mounts, "enter_namespace", enter_and_be_signalled)
+    with holding("namespace_by_descriptor", "/") as keeper:
+        assert any(keeper.pid in one.pids for one in namespaces.find(descriptors=True)[1:])
 
 
 @pytest.mark.parametrize("how", ["idle", "open", "mounted", "after a lazy unmount"])

@@ -8,6 +8,7 @@ import contextlib
 import ctypes
 import errno
 import os
+import signal
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,6 +34,8 @@ class Namespace:
     """The processes that are in the namespace, or have a descriptor of it."""
     bound: str = ""
     """A file to which it is bound."""
+    fallback: tuple[str, ...] = ()
+    """Like `files`, but through the file or descriptor that keeps the namespace without members."""
 
     @property
     def unbind_command(self) -> tuple[str, ...]:
@@ -63,18 +66,22 @@ def find(*, descriptors: bool = False) -> list[Namespace]:
                     one.files, one.viewer = (file,), entry if one.table else ""
                 jailed[name] = entry
         for name, file in _open_namespaces(pid) if descriptors else ():
-            found.setdefault(name, Namespace(name, (file,))).pids.add(pid)
+            one = found.setdefault(name, Namespace(name, (file,)))
+            one.pids.add(pid)
+            one.fallback = one.fallback or (file,)
     every = list(found.values())
     for one in every:  # grows by those that are bound
         if not one.table:
             _read_within(one, jailed.get(one.name, ""))
         for mount in one.table:
             if mount.type == "nsfs" and mount.root.startswith("mnt:"):
-                if mount.root not in found:
-                    found[mount.root] = Namespace(mount.root, (*one.files, mount.point))
-                    every.append(found[mount.root])
-                found[mount.root].bound = mount.point
-    return [one for one in every if one.table]
+                files = (*one.files, mount.point)
+                kept = found.setdefault(mount.root, Namespace(mount.root, files))
+                if not kept.bound:
+                    kept.fallback = files
+                    every.append(kept)
+                kept.bound = mount.point
+    return [one for one in found.values() if one.table]
 
 
 def threads(pid: int) -> list[str]:
@@ -160,6 +167,8 @@ def _within(namespace: Namespace, act: Callable[[], bytes]) -> bytes:
             if not (child := os.fork()):
                 code = errno.EIO
                 try:
+                    # Another stop may be ending the members of that namespace.
+                    signal.signal(signal.SIGTERM, signal.SIG_IGN)
                     _enter(namespace)
                     pipe.write(act())
                     pipe.flush()
@@ -176,11 +185,20 @@ def _within(namespace: Namespace, act: Callable[[], bytes]) -> bytes:
 
 
 def _enter(namespace: Namespace) -> None:
-    root = os.open(f"/proc/{namespace.viewer}/root", os.O_PATH) if namespace.viewer else None
-    for file in namespace.files:
+    try:
+        _enter_through(namespace.files, namespace.name, namespace.viewer)
+    except (FileNotFoundError, ProcessLookupError, PermissionError):  # the member may have ended
+        if namespace.fallback in ((), namespace.files):
+            raise
+        _enter_through(namespace.fallback, namespace.name)
+
+
+def _enter_through(files: tuple[str, ...], name: str, viewer: str = "") -> None:
+    root = os.open(f"/proc/{viewer}/root", os.O_PATH) if viewer else None
+    for file in files:
         descriptor = os.open(file, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
-        last = file is namespace.files[-1]
-        if last and f"mnt:[{os.fstat(descriptor).st_ino}]" != namespace.name:
+        last = file is files[-1]
+        if last and f"mnt:[{os.fstat(descriptor).st_ino}]" != name:
             raise ProcessLookupError(errno.ESRCH, "it has ended")
         mounts.enter_namespace(descriptor)
     if root is not None:
