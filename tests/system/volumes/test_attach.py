@@ -16,6 +16,7 @@ import pytest_asyncio
 from holdfast.console.sandbox.demo.processes import run as run_async
 from tests.support.cluster_fixture import running
 from tests.support.documents import DOCS, blocks, run_session
+from tests.support.mounting import unmount
 from tests.support.nbd_client import Client
 from tests.support.volume_cluster import VOLUME, VolumeCluster
 from tests.support.waiting import until
@@ -102,7 +103,7 @@ async def test_a_file_system_outside_a_group(cluster: VolumeCluster, attaching: 
         assert f"mounted at {mount}" in " ".join(said.split()), said
         assert (mount / "there").read_bytes() == b"there" * 1000
     finally:
-        run("umount", "-q", mount, code=0)
+        unmount(mount)
         run("losetup", "--detach", loop)
     with contextlib.closing(await asyncio.to_thread(disk.open, "rb")):
         code, said = await attaching.detach()
