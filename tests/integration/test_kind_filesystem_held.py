@@ -272,7 +272,8 @@ def test_a_namespace_that_is_only_bound_to_a_file(task, tmp_path, pin, predicted
     bind_namespace(partial(sandbox, task, tmp_path, sys.executable) if locked else plain, pin)
     if locked:
         (text,) = predicted(task)
-        cure = text.split("`")[-2]
+        cure = f"umount --lazy '{pin}'"
+        assert text.endswith(f"run `{cure}`")
         with pytest.raises(Problem, match=f"run `{cure}`"):
             unmounting.stop(replace(task, stop_timeout=0.5))
         with pin.open():  # as the search of another resource does
