@@ -12,7 +12,8 @@ import pytest
 
 from tests.suites import page, table
 from tests.suites.results import Results, Run
-from tests.system.volumes.tools import need
+from tests.support.mounting import cleared
+from tests.system.volumes.tools import need, need_devices
 
 ROOT = Path(__file__).parents[3]
 TABLE = """
@@ -116,6 +117,21 @@ def test_what_does_not_fit_is_named(suites):
     code, said, ran = suites("tests", "shell", "--within", "100")
     assert (code, ran) == (0, ["shell"])
     assert "NOT RUN, for lack of time: tests" in said
+
+
+def test_a_mount_that_an_older_run_left_fails_no_later_run(tmp_path):
+    need_devices()
+    (left := tmp_path / "pytest-of-root/pytest-0/left").mkdir(parents=True)
+    (tmp_path / "pytest-of-root/pytest-9").mkdir()
+    (test := tmp_path / "test_it.py").write_text("def test_it(tmp_path): pass")
+    command = [sys.executable, "-m", "pytest", "-c", ROOT / "pyproject.toml", test]
+    with cleared(tmp_path):
+        subprocess.run(["mount", "-t", "tmpfs", "left", left], check=True, timeout=60)
+        done = subprocess.run(
+            command, env={"TMPDIR": tmp_path}, capture_output=True, text=True, timeout=200
+        )
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert not left.exists(), "pytest has not tried to remove the older run's folder"
 
 
 def test_every_sample_gets_its_turn(tmp_path, monkeypatch):
