@@ -16,6 +16,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.task import Task
 from holdfast.local import mounts
+from tests.support.mounting import unmount
 from tests.system.volumes.tools import run
 
 WITHIN = 30.0
@@ -40,7 +41,7 @@ def _step(folder: Path, noted: Path, detached: set[str]) -> list[str]:
             os.kill(pid, signal.SIGKILL)
     mounted, disks, loops = _mounts(folder), _mounts(noted), _loops(noted)
     if mounted:
-        run("umount", "--lazy", mounted[0])
+        unmount(Path(mounted[0]), "--lazy")
     elif loops:
         # It goes by itself, maybe at this moment, and another test may take its number.
         for device in {one.split()[0] for one in loops} - detached:
