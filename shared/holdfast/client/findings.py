@@ -109,7 +109,7 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
         wrong = all(one.outcome == "failed" for one in standbys) and rehearsal.group not in groups
         for text, cure in rehearsals.warnings(rehearsal):
             yield Finding(f"{text}; {cure}", wrong and not everywhere)
-    for where, text in volume_view.complaints(reply.volumes):
+    for where, text in (*volume_view.complaints(reply.volumes), *_unreported_copies(reply)):
         yield Finding(text, not everywhere and where not in emptied)
 
 
@@ -143,6 +143,13 @@ def why_not_in_force(reply: StatusReply, incident: str) -> str:
         if short
         else ""
     )
+
+
+def _unreported_copies(reply: StatusReply) -> Iterator[tuple[str, str]]:
+    cure = "if that lasts, check the service storage_replication there"
+    for node, volumes in reply.unreported_copies.items():
+        for volume in volumes:
+            yield node, f"volume {volume} on {node} has not reported yet; {cure}"
 
 
 def _mark(mark: MarkStatus) -> str:

@@ -190,6 +190,8 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     loading: bool = False
     """The leader is new and has not read the records yet: it refuses requests about groups."""
     rehearsals: list[RehearsalStatus] = []
+    unreported_copies: dict[Name, list[str]] = {}
+    """By live node, the volumes of which neither that node nor a primary reports its copy."""
 
 
 class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):

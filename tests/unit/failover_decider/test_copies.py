@@ -1,10 +1,12 @@
 """Placement of groups with replicated volumes: who is preferred, who is refused, and why."""
 
+import re
 from typing import Any
 
 import msgspec
 import pytest
 
+from holdfast.client.findings import degradations
 from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.rules.starting import start_stopped
@@ -81,6 +83,27 @@ def test_status_believes_the_primary_over_a_copy_with_an_old_record(read: int, s
     beta = copy("in_sync", in_sync=["alpha", "beta"], record=read)
     told = status(state(cluster(), alpha, beta), NOW).volumes
     assert [one.pulse.standing for one in told] == ["in_sync", shown]
+
+
+def test_status_of_a_stopped_volume_believes_the_copy_that_knows_of_a_removal():
+    alpha = copy("in_sync", in_sync=["alpha"], record=4)
+    beta = copy("in_sync", in_sync=["alpha", "beta"], record=4)
+    told = status(state(cluster(), alpha, beta), NOW).volumes
+    assert [one.pulse.standing for one in told] == ["in_sync", "behind"]
+
+
+@pytest.mark.parametrize(
+    ("alpha", "beta", "unreported"),
+    [
+        (copy("in_sync"), copy("in_sync"), []),
+        (copy("in_sync", in_sync=["alpha"]), None, ["beta"]),
+        (primary(), None, ["beta"]),
+        (None, None, ["alpha", "beta"]),
+    ],
+)
+def test_status_fails_once_for_each_copy_that_has_not_reported(alpha, beta, unreported):
+    wrong = degradations(status(state(cluster(), alpha, beta), NOW))
+    assert re.findall(r"volume v on (\w+) .*has not reported yet", "\n".join(wrong)) == unreported
 
 
 @pytest.mark.parametrize("read", [4, 5])

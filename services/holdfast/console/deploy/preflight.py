@@ -59,6 +59,7 @@ def health_problems(
         marks=[],
         unbearable=[],
         rehearsals=[],
+        unreported_copies={},
         notices={place: notice for place, notice in status.notices.items() if notice == NO_MEMORY},
         silent_voters=[one for one in status.silent_voters if one not in absent],
         groups=[

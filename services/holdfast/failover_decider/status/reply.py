@@ -3,6 +3,7 @@
 from typing import Literal
 
 from holdfast.config import machines
+from holdfast.config.volume_check import copied
 from holdfast.events.fields import path_probe
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes import device_checks, duplicates, monitors, silence
@@ -55,6 +56,7 @@ def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) 
             for view in state.nodes.values()
             for pulse in view.volumes
         ],
+        unreported_copies=_unreported_copies(state, now),
         unbearable=[_loss(state, node, why, now) for node, why in unbearable.items()],
         loading=not (state.buckets_lost or (state.records_loaded and state.buckets_checked)),
         rehearsals=[] if brief else rehearsals(state, now, wall),
@@ -106,13 +108,31 @@ def _copy(state: State, node: str, pulse: VolumePulse, *, heard: bool) -> Volume
 
 
 def _taken_out(state: State, node: str, copy: VolumePulse) -> bool:
-    """A node that was cut off is heard again before it has read that it counts no more."""
-    return any(
-        node not in (*other.in_sync, *other.following)
+    """A node that was cut off is heard again before it has read that it counts no more.
+
+    The primary has the latest record. A stopped volume has no primary, so every copy counts.
+    """
+    others = [
+        other
         for view in state.nodes.values()
         if view.node != node and view.suspicion is None and (other := view.copy(copy.volume))
-        if other.role == "primary" and other.in_sync and other.record >= copy.record
-    )
+        if other.in_sync and other.record >= copy.record
+    ]
+    if any(one.role == "primary" for one in (copy, *others)):
+        others = [other for other in others if other.role == "primary"]
+    return any(node not in (*other.in_sync, *other.following) for other in others)
+
+
+def _unreported_copies(state: State, now: float) -> dict[str, list[str]]:
+    views = state.nodes.values()
+    named = {(one.volume, m.node) for view in views for one in view.volumes for m in one.members}
+    missing: dict[str, list[str]] = {}
+    for name, volume in copied(state.cluster).items():
+        for view in views:
+            expected = view.node in volume.members and alive(state, view, now)
+            if expected and view.copy(name) is None and (name, view.node) not in named:
+                missing.setdefault(view.node, []).append(name)
+    return missing
 
 
 def _node(state: State, view: NodeView, now: float) -> NodeStatus:
