@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.local import pidfds
+from tests.support.mounting import unmount
 from tests.system.volumes.tools import run
 
 BIN = max(Path("/usr/lib/postgresql").glob("*/bin"), default=Path("/usr/lib/postgresql"))
@@ -147,4 +148,4 @@ def mounted(file: Path, mount: Path) -> Iterator[None]:
     try:
         yield
     finally:
-        run("umount", mount)
+        unmount(mount)
