@@ -24,23 +24,30 @@ const bus = await connect({
   pingInterval: 2000,
 });
 const states = "_INBOX_reader_reader.states";
+let wanted = true;
+// A request or its reply can be lost with a server, so ask until the whole list has come.
 const ask = () =>
+  wanted &&
   bus.publish("$JS.API.DIRECT.GET.HA_STATE", '{"multi_last": ["ha.state.*.*"]}', { reply: states });
 const show = (error, message) => {
   if (error) throw error;
-  if (message.headers?.code === 503) setTimeout(ask, 1000); // no server can answer just now
-  if (!message.data.length) return; // the end of the list of states
+  if ([204, 404].includes(message.headers?.code)) wanted = false; // the end of the list of states
+  if (!message.data.length) return;
   const event = message.json();
   console.log(event.time, event.type, event.subject, event.id);
 };
 bus.subscribe(states, { callback: show });
 bus.subscribe("ha.events.*", { callback: show });
 ask();
+setInterval(ask, 2000);
 await bus.flush();
 console.log("listening");
 (async () => {
   // What happened while there was no connection shows in how things stand now.
-  for await (const status of bus.status()) if (status.type === "reconnect") ask();
+  for await (const { type } of bus.status()) {
+    if (type === "disconnect") wanted = false; // requests would queue up
+    if (type === "reconnect") wanted = true;
+  }
 })();
 const error = await bus.closed();
 console.error("the connection is closed for good:", error?.message ?? "by the server");

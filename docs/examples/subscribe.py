@@ -14,7 +14,7 @@ from pathlib import Path
 import nats
 from nats.aio.msg import Msg
 
-FIRST_WITHIN = 30
+FIRST_WITHIN, ASK_AGAIN = 30, 2
 
 
 def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
@@ -32,25 +32,23 @@ def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
 
 
 async def main() -> None:
-    bus, ended = nats.NATS(), asyncio.Event()
+    bus, listed, ended = nats.NATS(), asyncio.Event(), asyncio.Event()
     servers, key, tls = access()
     states = "_INBOX_reader_reader.states"
     refusals: list[Exception] = []
 
-    async def ask() -> None:
+    async def reconnected() -> None:
         """What happened while there was no connection shows in how things stand now."""
         refusals.clear()
-        wanted = b'{"multi_last": ["ha.state.*.*"]}'
-        await bus.publish("$JS.API.DIRECT.GET.HA_STATE", wanted, reply=states)
+        listed.clear()
 
     async def show(message: Msg) -> None:
         """Print one event. The list of states ends with a message that holds none."""
         if message.data:
             event = json.loads(message.data)
             print(event["time"], event["type"], event["subject"], event["id"], flush=True)
-        elif message.headers and message.headers.get("Status") == "503":
-            await asyncio.sleep(1)  # no server can answer just now
-            await ask()
+        elif message.headers and message.headers.get("Status") in ("204", "404"):
+            listed.set()
 
     async def fail(error: Exception) -> None:
         """A server that is away is tried for ever; a key that all of them refuse is not."""
@@ -69,7 +67,7 @@ async def main() -> None:
         max_reconnect_attempts=-1,
         reconnect_time_wait=1,
         ping_interval=2,
-        reconnected_cb=ask,
+        reconnected_cb=reconnected,
         error_cb=fail,
         closed_cb=end,
     )
@@ -79,10 +77,15 @@ async def main() -> None:
         raise SystemExit(f"no server lets this program in: {refusals or bus.last_error}") from None
     await bus.subscribe(states, cb=show)
     await bus.subscribe("ha.events.*", cb=show)
-    await ask()
     await bus.flush()
+    refusals.clear()
     print("listening", flush=True)
-    await ended.wait()
+    while not ended.is_set():
+        # A request or its reply can be lost with a server, so ask until the whole list has come.
+        if bus.is_connected and not listed.is_set():
+            wanted = b'{"multi_last": ["ha.state.*.*"]}'
+            await bus.publish("$JS.API.DIRECT.GET.HA_STATE", wanted, reply=states)
+        await asyncio.sleep(ASK_AGAIN)
     raise SystemExit(f"the connection is lost for good: {refusals or bus.last_error}")
 
 

@@ -12,7 +12,7 @@ import pytest
 from docs.generate.example.record import examples, record
 
 from holdfast import ids
-from holdfast.bus import jetstream, readers, subjects
+from holdfast.bus import jetstream, readers, relay, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, encode_envelope
@@ -101,7 +101,9 @@ async def _see_everything(command: list[str], servers: list[NatsServer], folder:
         assert both == {"listening", _line(state)}
         for envelope in RECORD:
             await _publish(bus, envelope, WITHIN)  # a live subscriber hears every attempt
-            assert await subscriber.line() == _line(envelope)
+            while (line := await subscriber.line()) == _line(state) != _line(envelope):
+                pass  # a request that was answered late has been repeated
+            assert line == _line(envelope)
         told = []
         for server in servers:
             server.kill()
@@ -145,6 +147,24 @@ async def test_the_python_subscriber_sees_everything(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:
     await _see_everything([sys.executable, str(EXAMPLES / "subscribe.py")], servers, tmp_path)
+
+
+@pytest.mark.parametrize("language", ["python", pytest.param("node", marks=pytest.mark.slow)])
+async def test_a_lost_request_for_the_states_is_repeated(
+    language: str, make_nats: MakeServers, tmp_path: Path
+) -> None:
+    servers = make_nats(["alpha"], authorization(USERS, tmp_path))
+    await _prepare(servers, tmp_path)
+    command = [sys.executable, str(EXAMPLES / "subscribe.py")]
+    if language == "node":
+        command = await asyncio.to_thread(node_example, tmp_path)
+    async with connected(servers, "failover_decider@alpha", tmp_path) as dying:
+        requests = await dying.client.subscribe(f"{relay.ASKED}>")
+        await dying.flush()
+        async with _subscriber(command, servers, tmp_path) as subscriber:
+            await requests.next_msg(WITHIN)  # a relay takes the request and never passes it on
+            async with relaying(servers, tmp_path):
+                await subscriber.prints(_line(examples()["holdfast.group_state.v1"]))
 
 
 @pytest.mark.slow
