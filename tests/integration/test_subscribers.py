@@ -150,7 +150,7 @@ async def test_the_python_subscriber_sees_everything(
 
 
 @pytest.mark.parametrize("language", ["python", pytest.param("node", marks=pytest.mark.slow)])
-async def test_a_lost_request_for_the_states_is_repeated(
+async def test_the_request_for_the_states_is_repeated_until_it_is_answered(
     language: str, make_nats: MakeServers, tmp_path: Path
 ) -> None:
     servers = make_nats(["alpha"], authorization(USERS, tmp_path))
@@ -165,6 +165,10 @@ async def test_a_lost_request_for_the_states_is_repeated(
             await requests.next_msg(WITHIN)  # a relay takes the request and never passes it on
             async with relaying(servers, tmp_path):
                 await subscriber.prints(_line(examples()["holdfast.group_state.v1"]))
+                async with asyncio.timeout(WITHIN):
+                    with suppress(nats.errors.TimeoutError):  # two periods without a request
+                        while True:
+                            await requests.next_msg(4.0)
 
 
 @pytest.mark.slow
