@@ -3,6 +3,7 @@
 Killing its first process is a loss of power: everything on it ends at once.
 """
 
+import json
 import os
 import select
 import shlex
@@ -70,7 +71,8 @@ class Machine:
         self.name, self.folder, self._lab = name, folder, lab
         self._process: subprocess.Popen[bytes] | None = None
         folder.mkdir()
-        (folder / "daemon.json").write_text("{}")
+        # Processor weights must rank a machine's containers, not starve those of another machine.
+        (folder / "daemon.json").write_text(json.dumps({"cgroup-parent": f"/docker/{name}"}))
 
     @property
     def namespace(self) -> str:
