@@ -214,8 +214,20 @@ def undisturbed(folder, software, fourth="gamma", flags=""):
         assert "the author's comment" in desk.run("holdfast config show")
 
 
-@pytest.mark.parametrize("restarted", [["beta"], PLACES], ids=["standby", "all"])
-def test_an_upgrade_brings_back_what_an_earlier_version_forgot(tmp_path, software, restarted):
+def lose_leases(desk, hosts):
+    for one in hosts:
+        one.run("systemctl stop holdfast@recovery")
+    desk.status(lambda now: all(n["recovery_silent_for"] > n["lease_lasts"] for n in now["nodes"]))
+    for one in hosts:
+        one.run("systemctl start holdfast@recovery")
+
+
+@pytest.mark.parametrize(
+    ("restarted", "down"),
+    [(["beta"], False), (PLACES, False), (PLACES, True)],
+    ids=["standby", "all", "down"],
+)
+def test_an_upgrade_brings_back_what_an_earlier_version_forgot(tmp_path, software, restarted, down):
     old, new = map(software.preinstalled, (software.released(FORGETS), software.present()))
     earlier = (
         f"unshare --mount sh -ec 'mount --bind {software.releases.parent} /opt; exec \"$@\"' sh"
@@ -229,6 +241,8 @@ def test_an_upgrade_brings_back_what_an_earlier_version_forgot(tmp_path, softwar
             if one.name in restarted:
                 one.run("systemctl restart 'holdfast@*'")
         desk.status(lambda now: not now["nodes"][1]["configuration"])
+        if down:  # the owner has to stop the group, and cannot stop a volume that it forgot
+            lose_leases(desk, places[:2])
         desk.run(f"holdfast upgrade {new}")
         status = desk.status()
         assert [one["configuration"] for one in status["nodes"]] == [2, 2]

@@ -255,6 +255,12 @@ def test_a_group_that_was_started_anew_was_disturbed():
     assert disturbed(REPLY, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == ["g"]
 
 
+@pytest.mark.parametrize(("reported", "found"), [("unknown", []), ("failed", []), ("", ["g"])])
+def test_a_group_that_was_down_may_be_started_anew(reported, found):
+    before = replace(REPLY, groups=[replace(GROUP, reported=reported)])
+    assert disturbed(before, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == found
+
+
 @pytest.mark.parametrize(
     ("default", "others", "chosen"),
     [

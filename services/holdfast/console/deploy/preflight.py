@@ -169,9 +169,11 @@ def obstacles(
 
 
 def disturbed(before: StatusReply, after: StatusReply) -> list[str]:
-    """The groups that were moved or started anew in between."""
+    """The groups that were moved or started anew in between, unless they were down before."""
     now = {(one.group, one.owner, one.epoch) for one in after.groups}
-    return [g.group for g in before.groups if g.owner and (g.group, g.owner, g.epoch) not in now]
+    # A group without a report may be running.
+    running = [one for one in before.groups if one.owner and one.reported in ("active", "")]
+    return [one.group for one in running if (one.group, one.owner, one.epoch) not in now]
 
 
 def owned(status: StatusReply, node: str) -> list[str]:
