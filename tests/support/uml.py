@@ -50,6 +50,11 @@ class Guest:
         """All of it so far, with the times."""
         return "\n".join(f"{at:.2f} {line}" for at, line in list(self._lines))
 
+    @property
+    def pid(self) -> int:
+        """The kernel's process, which leads a session of its own."""
+        return self._process.pid
+
     def seen(self, text: str, *, within: float) -> tuple[float, str]:
         """The first line with `text`, and when it was seen; waits for it at most so long."""
         deadline = monotonic() + within

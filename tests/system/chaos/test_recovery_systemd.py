@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import systemd_boot
+from tests.support.scheduling import RESTARTING, set_session_nice
 from tests.support.systemd_guest import DONE
 
 pytestmark = [
@@ -21,6 +22,8 @@ WITHIN = 240.0
 def test_no_workload_ends_with_the_units(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "tests.support.systemd_guest"]
     with systemd_boot.with_systemd(tmp_path, command) as guest:
+        # The units' weight counts only inside the guest, which competes with other clusters.
+        set_session_nice(guest.pid, RESTARTING)
         _, last = guest.seen(systemd_boot.ENDED, within=WITHIN)
         assert last == f"{systemd_boot.ENDED} 0", guest.console
         for words in DONE:
