@@ -101,9 +101,8 @@ async def _see_everything(command: list[str], servers: list[NatsServer], folder:
         assert both == {"listening", _line(state)}
         for envelope in RECORD:
             await _publish(bus, envelope, WITHIN)  # a live subscriber hears every attempt
-            while (line := await subscriber.line()) == _line(state) != _line(envelope):
-                pass  # a request that was answered late has been repeated
-            assert line == _line(envelope)
+            while (line := await subscriber.line()) != _line(envelope):
+                assert line == _line(state)  # a request that was answered late has been repeated
         told = []
         for server in servers:
             server.kill()
