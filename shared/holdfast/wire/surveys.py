@@ -81,7 +81,7 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
     places: dict[str, str] | None = None
     """Equal values for paths that lead to the same folder. None from a version before 0.4.0."""
     observes: bool = False
-    """The version is 0.9.0 or later."""
+    """The version is 1.0.0 or later."""
 
 
 class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):

@@ -18,9 +18,9 @@ SINCE = {
     "state_volume": "0.7.0",
     "managed": "0.7.0",
     "migration_port": "0.7.0",
-    "triggers": "0.9.0",
-    "host_name": "0.9.0",
-    "handshake": "0.9.0",
+    "triggers": "1.0.0",
+    "host_name": "1.0.0",
+    "handshake": "1.0.0",
 }
 """By key, or by kind of check: the first version that knows it."""
 
