@@ -11,6 +11,8 @@ import pytest
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.credentials import bus_of
+from holdfast.bus.errors import BusUnavailable
+from holdfast.bus.members import keepers
 from holdfast.bus.store import OwnershipStore, ensure_streams
 from holdfast.bus.streams import OWNERSHIP_STREAM, VOLUMES_STREAM
 from holdfast.config.model import ClusterFile
@@ -105,3 +107,12 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
         servers.kill(place)
     servers.kill("beta")
     await _write(store, 2, revision)
+
+
+async def test_a_server_that_hangs_is_not_blamed_on_its_configuration(tmp_path, opened):
+    servers = Servers(tmp_path, VOTERS, [])
+    bus = await _started(servers, opened, servers.cluster)
+    servers.send("alpha", signal.SIGSTOP)
+    with pytest.raises(BusUnavailable, match="no answer in time") as raised:
+        await keepers(bus.servers[:1], servers.secrets / "alpha")
+    assert "bus-config" not in str(raised.value)

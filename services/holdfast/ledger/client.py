@@ -47,7 +47,8 @@ def exchange(
         if not isinstance(fields, dict):
             raise ValueError("the answer is not a JSON object")
     except (OSError, NoAnswer, ValueError, RecursionError) as error:
-        raise ExchangeError(f"{method} {url}{path}: {error or type(error).__name__}") from error
+        reason = str(error) or type(error).__name__
+        raise ExchangeError(f"{method} {url}{path}: {reason}") from error
     return answer.status, fields
 
 

@@ -158,8 +158,13 @@ async def _quiet(_: Exception) -> None:
 
 
 def _unavailable(error: BaseException) -> BusUnavailable:
+    reason = str(error) or type(error).__name__
+    cure = "regenerate the bus configuration of every place with `holdfast bus-config`"
+    if isinstance(error, TimeoutError):
+        reason = "there was no answer in time"
+        cure = "if that lasts, check the load of the hosts and restart a nats-server that hangs"
     return BusUnavailable(
-        f"it is not known which nats-servers keep the streams: {error or type(error).__name__}",
+        f"it is not known which nats-servers keep the streams: {reason}",
         place="NATS' system account",
-        cure="regenerate the bus configuration of every place with `holdfast bus-config`",
+        cure=cure,
     )

@@ -37,7 +37,7 @@ async def complaint(place: Node | Witness) -> str:
     try:
         answer = await _get(place, "/healthz")
     except (OSError, NoAnswer) as error:
-        return f"no answer: {error or type(error).__name__}"
+        return f"no answer: {str(error) or type(error).__name__}"
     if answer.status == 200:
         return ""
     try:
