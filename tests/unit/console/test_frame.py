@@ -11,6 +11,7 @@ import re
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from cyclopts import App
@@ -19,6 +20,7 @@ from holdfast.console.cli import build
 from holdfast.console.frame.process import run
 from tests.support import commands
 from tests.support.documents import DOCS
+from tests.support.waiting import wait_for
 
 
 def names(text):
@@ -135,12 +137,24 @@ sys.exit(process.run(app, []))
 """
 
 
+def _sleeping_reader(pid):
+    """The ID of the thread that reads the answer, once that thread and the event loop sleep."""
+
+    def asleep():
+        files = Path(f"/proc/{pid}/task").glob("*/status")
+        return {int(one.parent.name) for one in files if "State:\tS" in one.read_text()}
+
+    threads = wait_for(lambda: len(found := asleep()) == 2 and found, "two sleeping threads", 60)
+    return (threads - {pid}).pop()
+
+
 @pytest.mark.parametrize(
     ("ending", "codes"),
     [
         (b"y\n", {0}),
         (b"n\n", {1}),
         (b"\x03", {130}),
+        ("interrupt the other thread", {130}),
         ("terminate", {-signal.SIGTERM}),
         ("hang up", {-signal.SIGHUP, 1}),  # the end of the input may come before the signal
         ("close the pipe", {0}),
@@ -159,6 +173,8 @@ def test_a_command_at_its_prompt_cleans_up_however_it_is_ended(tmp_path, ending,
         assert b")" in iter(lambda: shown.read(1), b"")
         if ending == "terminate":
             process.terminate()
+        elif ending == "interrupt the other thread":
+            os.kill(_sleeping_reader(process.pid), signal.SIGINT)  # Linux prefers that thread
         elif isinstance(ending, bytes):
             terminal.write(ending)
         else:

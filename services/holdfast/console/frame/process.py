@@ -44,6 +44,9 @@ class _Signals:
 
         async def main() -> int:
             loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
+            # Python calls `_handle` only when this thread wakes up. A signal wakes a loop reliably
+            # only if the loop has a handler of its own, for whichever signal. SIGURG is unused.
+            loop.add_signal_handler(signal.SIGURG, lambda: None)
             self._cancel = lambda: loop.is_closed() or loop.call_soon_threadsafe(task.cancel)
             return await task
 
