@@ -229,15 +229,21 @@ async def test_an_interrupted_dump_is_repeated_and_else_tells_nothing(monkeypatc
 
 @pytest.mark.parametrize("service", [SERVICE, "fd77::10/64"])
 async def test_a_switch_that_answers_for_a_former_owner_is_not_believed(service, other, former):
-    """The switch is a bridge that suppresses ARP, with the former owner on another port."""
-    bare, mac = service.partition("/")[0], "52:54:00:00:00:01"
+    """The switch is a bridge. Its interface `table` answers broadcasts for the former owner.
+
+    The bridge's own `neigh_suppress` does not serve: many kernels drop probes with it.
+    """
+    mac, nodad = "52:54:00:00:00:01", " nodad" if ":" in service else ""
     for command in (
-        "link add br0 up type bridge mcast_snooping 0",
+        "link add br0 up arp off type bridge mcast_snooping 0",
         f"link add port type veth peer name former address {mac} netns {former}",
+        f"link add inner type veth peer name table address {mac}",
         "link set lan0 master br0",
         "link set port master br0 up",
-        "link set port type bridge_slave neigh_suppress on",
-        f"neighbour add {bare} lladdr {mac} dev br0 nud noarp",
+        "link set inner master br0 up",
+        "link set inner type bridge_slave learning off",
+        "link set table up",
+        f"address add {service} dev table{nodad}",
     ):
         ip(f"-n {other} {command}")
     ip(f"-n {former} link set former up")
@@ -249,7 +255,7 @@ async def test_a_switch_that_answers_for_a_former_owner_is_not_believed(service,
     it = kind(service)
     await it.start(ACTION)
     await it.stop(ACTION)
-    ip(f"-n {former} address add {service} dev former{' nodad' if ':' in service else ''}")
+    ip(f"-n {former} address add {service} dev former{nodad}")
     with pytest.raises(ActionFailed, match=f"the machine with {mac}"):
         await it.start(ACTION)
 
