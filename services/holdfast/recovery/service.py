@@ -23,6 +23,7 @@ from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
+from holdfast.recovery.shell import schedulers
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.domains import Domains
 from holdfast.recovery.shell.emitter import Emitter
@@ -111,7 +112,7 @@ class Recovery:
             emitter=self._emitter,
             changed=self._group_changed,
             maintenance=self._maintenance,
-            sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
+            sockets=self._sockets,
             booted=self._booting.over,
             unwatched=self._reporter.unwatched,
             cluster=lambda: rt.cluster,
@@ -133,6 +134,9 @@ class Recovery:
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()
+
+    def _sockets(self) -> dict[str, str]:
+        return sockets(self._rt.cluster, self._rt.place, self._rt.state.parent)
 
     def _new_lease(self, journal: Journal) -> LeaseHolder:
         rt = self._rt
@@ -175,6 +179,7 @@ class Recovery:
             self._rt.spawn(self._roles.answer(), "answers to load balancers"),
             self._rt.spawn(self._releases.run(self._booting.over), "releases"),
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
+            self._rt.spawn(schedulers.keep_off(lambda: self._sockets().values()), "schedulers"),
         ]
         await self._rt.stopping.wait()
         await self._rehearsals.end()

@@ -9,16 +9,17 @@ from tests.support.uml import ENDED, MODULES, booted, module
 from tests.system.volumes.tools import need
 
 pytestmark = [pytest.mark.volumes, pytest.mark.timeout(300)]
-INSIDE = "tests.system.volumes.attach_in_uml"
 WITHIN = 200.0
 
 
-def test_a_device_of_the_kernel(tmp_path: Path) -> None:
+@pytest.mark.parametrize("inside", ["attach_in_uml", "queue_in_uml"])
+def test_a_device_of_the_kernel(tmp_path: Path, inside: str) -> None:
     need("linux.uml", "insmod", "ip", "nbd-client")
     nbd = module("nbd")
     if nbd is None:
         pytest.skip(f"no nbd module in {MODULES} (Debian: user-mode-linux)")
-    commands = [f"insmod {nbd} nbds_max=2", f"exec {sys.executable} -m {INSIDE} 2>&1"]
+    program = f"exec {sys.executable} -m tests.system.volumes.{inside} 2>&1"
+    commands = [f"insmod {nbd} nbds_max=2", f"insmod {module('fuse')}", program]
     with booted(tmp_path, commands) as guest:
         _, ended = guest.seen(ENDED, within=WITHIN)
         assert ended == f"{ENDED} 0", guest.console

@@ -117,7 +117,7 @@ def test_the_way_of_each_mounted_volume_is_named():
     has(
         lines("attach", running=Running(status=replace(running().status, volumes=volumes))),
         "pass alpha: data is mounted through nbd; ",
-        "pass beta: data is mounted through FUSE; with nbd-client",
+        "pass beta: data is mounted through FUSE; unless SELinux enforces",
     )
 
 

@@ -182,7 +182,7 @@ def attachments(evidence: Evidence) -> Iterator[Verdict]:
         yield _not_running(evidence)
         return
     # No warning: the kernel may lack the driver, and then there is nothing to do.
-    hints = {"FUSE": "; with nbd-client, and a kernel that has nbd, it would be faster"}
+    hints = {"FUSE": "; unless SELinux enforces, nbd-client and the nbd driver would be faster"}
     found = [
         Verdict(
             "pass",

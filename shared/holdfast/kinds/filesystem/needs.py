@@ -53,7 +53,7 @@ def for_new_volume(type: str, *more: str) -> str:
     `more`: further programs, so that one command installs all.
     """
     programs = ("mount", "blkid", *_OF_TYPE.get(type, ()), *more)
-    if device.possible():
+    if device.reliable():
         return installation(programs)
     return installation((*_FOR_FILE, *programs)) or for_attaching()
 
@@ -63,8 +63,13 @@ def for_attaching() -> str:
 
     Kernel modules are loaded as needed.
     """
-    if device.possible():
+    if device.reliable():
         return ""
+    why = _for_file()
+    return "" if device.possible() else why
+
+
+def _for_file() -> str:
     if why := installation(_FOR_FILE):
         return why
     for module, node in (("fuse", "fuse"), ("loop", "loop*")):

@@ -56,7 +56,8 @@ def attach(
         )
         store.keep(done)
         return done
-    if device.possible() and not (device.exhausted() and file.possible()):
+    preferred = device.reliable() and not device.exhausted()
+    if preferred or (device.possible() and not file.possible()):
         wanted = Attachment(volume=volume, uri=uri, how="device", path="", identity=which)
         return _device(store, wanted, path)
     if file.possible():

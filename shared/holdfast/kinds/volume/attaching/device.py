@@ -11,6 +11,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from holdfast.kinds.volume.attaching import scheduler
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
 from holdfast.local import programs
@@ -20,6 +21,10 @@ WITHIN = 20.0
 """Seconds for one run of nbd-client."""
 POLL_AGAIN = 0.02
 BLOCKS = Path("/sys/block")
+ENFORCE = Path("/sys/fs/selinux/enforce")
+_SENDS_AS_KERNEL = (6, 18)
+"""From this Linux on, SELinux no longer checks the socket against the process that does the I/O.
+Some older kernels have that fix too, but their version does not tell."""
 
 
 def possible() -> bool:
@@ -29,6 +34,21 @@ def possible() -> bool:
     if not _devices() and shutil.which("modprobe"):
         programs.run_blocking(["modprobe", "--quiet", "nbd"], WITHIN)
     return bool(_devices())
+
+
+def reliable() -> bool:
+    """Whether a device is `possible`, and the programs that use it cannot disconnect it.
+
+    That takes a queue without a scheduler, and no SELinux that may deny them the device's socket.
+    """
+    return possible() and scheduler.settable(_devices()[0]) and not _selinux_may_deny()
+
+
+def _selinux_may_deny() -> bool:
+    version = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+    with may_be_absent():
+        return version < _SENDS_AS_KERNEL and ENFORCE.read_text().strip() == "1"
+    return False
 
 
 def exhausted() -> bool:
@@ -59,13 +79,15 @@ def alive(attachment: Attachment) -> bool:
 
 
 def attach(attachment: Attachment, socket: str) -> Attachment:
-    """Connect the device. Raises AttachError."""
+    """Connect the device, without an I/O scheduler. Raises AttachError."""
     path = Path(attachment.path)
     # Without netlink nbd-client stays, and fails the requests in flight when the connection ends.
     # The kernel alone lets them wait for ever, and whoever made them cannot be killed.
     command = ["nbd-client", "-nonetlink", "-unix", socket, str(path), "-name", attachment.volume]
     _run(command, path)
-    _wait(lambda: taken(path), path, "connected")
+    # The kernel names the client before it sets the size, and a device without one looks blank.
+    _wait(lambda: taken(path) and _sectors(path.name) > 0, path, "connected")
+    scheduler.remove(path.name)
     return replace(attachment, pid=_client(path.name))
 
 
@@ -114,6 +136,10 @@ def _client(name: str) -> int:
     with may_be_absent(), suppress(ValueError):
         return int((BLOCKS / name / "pid").read_text())
     return 0
+
+
+def _sectors(name: str) -> int:
+    return int((BLOCKS / name / "size").read_text())
 
 
 def _run(command: list[str], path: Path) -> None:

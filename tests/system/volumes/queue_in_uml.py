@@ -1,0 +1,127 @@
+"""Run inside a user-mode Linux whose kernel has nbd: the queue of a volume's device."""
+
+import asyncio
+import subprocess
+import sys
+from pathlib import Path
+from unittest import mock
+
+from holdfast.kinds.filesystem import tuning
+from holdfast.kinds.volume.attaching import attach, device, file
+from holdfast.kinds.volume.attaching.attachments import AttachmentStore
+from holdfast.local.stopping import end
+from holdfast.recovery.shell import schedulers
+from tests.support.data_path import DataPath, running
+from tests.support.waiting import until, wait_for
+from tests.system.volumes.tools import run
+
+MIB = 1 << 20
+WRITER = """
+import os, select, sys
+fd, data = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT), os.urandom(4 << 20)
+while not select.select([0], [], [], 0)[0]:
+    os.pwrite(fd, data, 0)
+    os.fsync(fd)
+"""
+
+
+def setting(disk, name):
+    return device.BLOCKS / Path(disk).name / "queue" / name
+
+
+def scheduler(disk):
+    return setting(disk, "scheduler").read_text().partition("[")[2].partition("]")[0]
+
+
+def attached(store, path):
+    with store.locked("v1"):
+        return attach.attach(store, "v1", "v1", str(path.socket), "")
+
+
+def a_new_device_has_its_size_and_no_scheduler(path):
+    store = AttachmentStore()
+    for _ in range(5):
+        setting(device.free(), "scheduler").write_text("mq-deadline")
+        done = attached(store, path)
+        assert int((device.BLOCKS / Path(done.path).name / "size").read_text()) == 64 * MIB // 512
+        assert scheduler(done.path) == "none"
+        tuning.apply(done.path)
+        assert scheduler(done.path) == "none"
+        assert int(setting(done.path, "nr_requests").read_text()) == tuning.QUEUE[0]
+        tuning.reset(done.path)
+        attach.detach(store, done)
+
+
+async def keep_off_until(condition, sockets=()):
+    keeper = asyncio.create_task(schedulers.keep_off(lambda: sockets))
+    await until(condition)
+    await end(keeper)
+
+
+def recovery_repairs_a_mounted_device(path):
+    store, point = AttachmentStore(), Path("/run/m")
+    done = attached(store, path)
+    point.mkdir()
+    run("mkfs.ext4", "-qF", done.path)
+    run("mount", done.path, point)
+    writer = subprocess.Popen([sys.executable, "-c", WRITER, point / "data"], stdin=subprocess.PIPE)
+    setting(done.path, "scheduler").write_text("mq-deadline")
+    tuning.apply(done.path)
+    wait_for((point / "data").exists, "the writer writes", 60)
+
+    def repaired():
+        depth = setting(done.path, "nr_requests")
+        return scheduler(done.path) == "none" and int(depth.read_text()) == tuning.QUEUE[0]
+
+    asyncio.run(keep_off_until(repaired))
+    writer.communicate()
+    assert writer.returncode == 0
+    run("umount", point)
+    attach.detach(store, done)
+
+
+def recovery_tells_its_devices_from_those_of_others(path):
+    Path("/run/other").mkdir()
+    store, others = AttachmentStore(Path("/run/at")), AttachmentStore(Path("/run/other"))
+    with running(DataPath(Path("/run/other"), size=MIB)) as server:
+        foreign, ours = attached(others, server), attached(store, path)
+        for done in (foreign, ours):
+            setting(done.path, "scheduler").write_text("mq-deadline")
+        asyncio.run(keep_off_until(lambda: scheduler(ours.path) == "none", [str(path.socket)]))
+        assert scheduler(foreign.path) == "mq-deadline"
+        attach.detach(others, foreign)
+    attach.detach(store, ours)
+
+
+def way(path):
+    store = AttachmentStore()
+    done = attached(store, path)
+    attach.detach(store, done)
+    return done.how
+
+
+def fuse_is_preferred_where_the_device_could_be_disconnected(path):
+    assert file.possible()
+    enforce = Path("/run/enforce")  # this kernel has no SELinux
+    with mock.patch.object(device, "ENFORCE", enforce):
+        enforce.write_text("0")
+        assert way(path) == "device"
+        enforce.write_text("1")
+        assert way(path) == "file"
+        with mock.patch.object(file, "possible", return_value=False):
+            assert way(path) == "device", "a host without FUSE keeps what it has"
+    run("mount", "-o", "remount,bind,ro", "/sys")
+    assert way(path) == "file"
+
+
+def main():
+    Path("/run/v").mkdir()
+    with running(DataPath(Path("/run/v"), size=64 * MIB)) as path:
+        a_new_device_has_its_size_and_no_scheduler(path)
+        recovery_repairs_a_mounted_device(path)
+        recovery_tells_its_devices_from_those_of_others(path)
+        fuse_is_preferred_where_the_device_could_be_disconnected(path)
+
+
+if __name__ == "__main__":
+    main()
