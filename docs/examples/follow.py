@@ -8,6 +8,7 @@ Usage: follow.py FOLDER, the cluster's folder `reader`.
 import asyncio
 import json
 import os
+import re
 import ssl
 import sys
 from pathlib import Path
@@ -19,6 +20,17 @@ import nats.js.errors
 STREAM, CONSUMER = "HA_EVENTS", "reader"
 FIRST_WITHIN = 30
 MANY = 10_000
+
+
+class Client(nats.NATS):
+    """Signs only a login nonce. nats-py alone would sign any text that a server sends."""
+
+    def _connect_command(self) -> bytes:
+        nonce = self._server_info.get("nonce")
+        if nonce is not None and not re.fullmatch(r"[A-Za-z0-9_-]{15,64}", str(nonce)):
+            print("refused to sign what a server sent as its nonce", file=sys.stderr)
+            raise nats.errors.Error("not a login nonce")
+        return super()._connect_command()
 
 
 def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
@@ -36,7 +48,7 @@ def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
 
 
 async def main() -> None:
-    bus = nats.NATS()
+    bus = Client()
     servers, key, tls = access()
     refusals: list[Exception] = []
 

@@ -15,9 +15,15 @@ const read = (file) => readFileSync(file, "utf8").trim();
 const tls = existsSync(beside("ca.pem"))
   ? { caFile: beside("ca.pem"), certFile: beside("client.pem"), keyFile: beside("client.key") }
   : undefined;
+const sign = nkeyAuthenticator(new TextEncoder().encode(read(key)));
+// The library alone would sign any text that a server sends. Throwing here would end the client.
+const authenticator = (nonce) => {
+  if (!nonce || /^[A-Za-z0-9_-]{15,64}$/.test(nonce)) return sign(nonce);
+  console.error("refused to sign what a server sent as its nonce");
+};
 const bus = await connect({
   servers: (process.env.NATS_URL || read(beside("servers"))).split(","),
-  authenticator: nkeyAuthenticator(new TextEncoder().encode(read(key))),
+  authenticator,
   tls,
   maxReconnectAttempts: -1,
   reconnectTimeWait: 1000,

@@ -7,14 +7,27 @@ Usage: subscribe.py FOLDER, the cluster's folder `reader`.
 import asyncio
 import json
 import os
+import re
 import ssl
 import sys
 from pathlib import Path
 
 import nats
+import nats.errors
 from nats.aio.msg import Msg
 
 FIRST_WITHIN, ASK_AGAIN = 30, 2
+
+
+class Client(nats.NATS):
+    """Signs only a login nonce. nats-py alone would sign any text that a server sends."""
+
+    def _connect_command(self) -> bytes:
+        nonce = self._server_info.get("nonce")
+        if nonce is not None and not re.fullmatch(r"[A-Za-z0-9_-]{15,64}", str(nonce)):
+            print("refused to sign what a server sent as its nonce", file=sys.stderr)
+            raise nats.errors.Error("not a login nonce")
+        return super()._connect_command()
 
 
 def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
@@ -32,7 +45,7 @@ def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
 
 
 async def main() -> None:
-    bus, listed, ended = nats.NATS(), asyncio.Event(), asyncio.Event()
+    bus, listed, ended = Client(), asyncio.Event(), asyncio.Event()
     servers, key, tls = access()
     states = "_INBOX_reader_reader.states"
     refusals: list[Exception] = []

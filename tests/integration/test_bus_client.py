@@ -35,7 +35,7 @@ def test_every_private_name_that_the_client_uses_is_one_of_nats_py():
     """An override of a method that nats-py has renamed would silently be unused."""
     source = inspect.getsource(client)
     used = set(re.findall(r"(?:def |[a-z)]\.)(_[a-z]\w*)", source))
-    ours = {"_safe", "_drop_unsent", "_receive"}
+    ours = {"_safe", "_drop_unsent", "_receive", "_sign_any"}
     modules = (nats.aio.client, nats.protocol.parser)
     theirs = "".join(map(inspect.getsource, modules))
     assert {name for name in used - ours if not re.search(rf"\.{name}\b", theirs)} == set()

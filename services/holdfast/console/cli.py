@@ -250,6 +250,8 @@ def main() -> None:
     logging.getLogger().addHandler(logging.NullHandler())
 
     guard_standard_streams()
+    # A refused login must be seen even if the next server lets the command succeed.
+    logging.getLogger("holdfast.bus.login").addHandler(logging.StreamHandler())
     app = build(sys.argv[1:])
     app.error_console = Console(stderr=True)
     if sys.argv[1:] in ([], ["-h"], ["--help"]):

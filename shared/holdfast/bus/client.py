@@ -21,6 +21,7 @@ from nats.protocol import command
 from holdfast import clock
 from holdfast.bus.transport import AbortingTransport
 from holdfast.errors import HoldfastError
+from holdfast.keys.nonces import is_nonce
 from holdfast.local import ticks
 from holdfast.local.stopping import cancellable
 
@@ -30,6 +31,13 @@ TESTED = Path(sysconfig.get_path("data")) / "share/holdfast/constraints.txt"
 
 class UnsafeClient(HoldfastError):
     """This version of nats-py does not do what the safety of orders rests on."""
+
+
+class NotANonce(nats.errors.Error):
+    """A server asked for the signature of something else than a nonce.
+
+    It is an error of nats-py, which therefore goes on to the next server.
+    """
 
 
 class _Tokens:
@@ -47,6 +55,7 @@ class FailFastClient(Client):
         self._safe = AbortingTransport(self._drop_unsent, local)
         self.stored_seed: Callable[[], str | None] = lambda: None
         """The seed as its file has it now, which a rotation replaces; None if that is unknown."""
+        self._sign_any: Callable[[str], bytes] | None = None
         super().__init__()
         self._nuid = _Tokens()  # type: ignore[assignment]
 
@@ -57,6 +66,27 @@ class FailFastClient(Client):
     @_transport.setter
     def _transport(self, _: Any) -> None:
         """Since 2.17 nats-py makes a transport of its own for every attempt; it is not used."""
+
+    @property
+    def _signature_cb(self) -> Callable[[str], bytes] | None:
+        """What nats-py signs a login with. Its own function would sign any text of a server."""
+        return None if self._sign_any is None else self.sign_login
+
+    @_signature_cb.setter
+    def _signature_cb(self, sign: Callable[[str], bytes] | None) -> None:
+        self._sign_any = sign
+
+    def sign_login(self, nonce: str) -> bytes:
+        """Sign a server's nonce with this client's key. Raises NotANonce for any other text."""
+        if not is_nonce(nonce):
+            server = self._current_server.uri.netloc if self._current_server else "an address"
+            raise NotANonce(
+                f"the server at {server} asked for the signature of a text that is not a login "
+                "nonce, so nothing was signed. No nats-server does that: check that machine and "
+                "the network to it for an intruder"
+            )
+        assert self._sign_any is not None
+        return self._sign_any(nonce)
 
     def check(self) -> None:
         """Raise UnsafeClient unless this connection can deliver nothing late. Once connected."""

@@ -13,7 +13,7 @@ from nats.aio.msg import Msg
 from nats.js import JetStreamContext
 
 from holdfast.bus.certificates import CURE, expired
-from holdfast.bus.client import FailFastClient
+from holdfast.bus.client import FailFastClient, NotANonce
 from holdfast.bus.errors import BusTimeout, BusUnavailable
 from holdfast.errors import HoldfastError
 from holdfast.parsing.text import TextError, key_in
@@ -21,6 +21,8 @@ from holdfast.parsing.text import TextError, key_in
 MAX_UNSENT_BYTES = 1024 * 1024
 COMPLAIN_AFTER = 3.0
 _log = logging.getLogger("holdfast.bus")
+_login_log = logging.getLogger("holdfast.bus.login")
+"""The console prints this one, and no other log of the bus."""
 
 
 class SeedError(HoldfastError):
@@ -68,7 +70,7 @@ class Connection:
         self._name, self.inbox, self._seed, self._tls = name, inbox, seed, tls
         self._server = ""
         self._last_error: Exception | None = None
-        self._started = self._closing = False
+        self._started = self._closing = self._refusal_logged = False
 
     @property
     def connected(self) -> bool:
@@ -158,6 +160,9 @@ class Connection:
 
     async def _error(self, error: Exception) -> None:
         self._last_error = error
+        if isinstance(error, NotANonce) and not self._refusal_logged:
+            self._refusal_logged = True  # once for each search for a server, which may not end
+            _login_log.error("%s", error)
         if self.ready.is_set():
             _log.warning("bus: %r", error)
 
@@ -165,6 +170,7 @@ class Connection:
         url = self.client.connected_url
         self._server = url.netloc if url else "?"
         _log.info("connected to the bus at %s", self._server)
+        self._refusal_logged = False
         self.ready.set()
         for callback in self.on_connected:
             callback()

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
+from holdfast.keys.nonces import is_nonce
 from holdfast.keys.operators import OPERATOR as OPERATOR
 from holdfast.keys.operators import REGISTER as REGISTER
 from holdfast.parsing.text import TextError, key_in
@@ -59,14 +60,18 @@ def sign(
 
 
 def signed_with(seed: Path, fields: Callable[[str], str]) -> tuple[str, str]:
-    """The public key of `seed`, and its signature of what `fields` makes of that key.
+    """Return the public key of `seed`, and its signature of the text that `fields` makes of it.
 
-    Raises WordError when the seed cannot be read.
+    Raises ConfirmationError if the seed cannot be read, or if the text looks like a login nonce.
     """
     try:
         pair = nkeys.from_seed(bytearray(key_in(seed)))
         key = bytes(pair.public_key).decode()
-        return key, base64.b64encode(pair.sign(fields(key).encode())).decode()
+        statement = fields(key)
+        if is_nonce(statement):
+            problem = "a statement in the form of a login nonce could be forged by any server"
+            raise ConfirmationError(problem, place=str(seed), cure="sign a JSON array instead")
+        return key, base64.b64encode(pair.sign(statement.encode())).decode()
     except (OSError, nkeys.NkeysError, ValueError, TextError) as error:
         cure = "give the secrets folder that holds operator/operator.nk"
         raise ConfirmationError(
