@@ -247,7 +247,11 @@ def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str
 
 def _group(group: GroupStatus, rehearsed: list[str]) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
+    for text in group.strays.values():
+        yield Finding(f"group {group.group}: {text}")
     for node, obstacle in group.unready.items():
+        if node in group.strays and group.strays[node].startswith(obstacle):
+            continue
         if node not in rehearsed or not obstacle.startswith(FAILED_REHEARSAL):
             yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
     for text in group.differing.values():

@@ -24,16 +24,22 @@ def starting_order(resources: Mapping[str, ResourceSection]) -> tuple[str, ...]:
 def with_dependents(resources: Mapping[str, ResourceSection], resource: str) -> tuple[str, ...]:
     """The resource and all that, directly or not, needs it: what restarts with it, in order.
 
-    A resource needs those that it names in `after`. One that names none needs the data that is
-    brought up before it. A service in a guest needs that guest.
+    A resource needs those that it names in `after`. Unless that leads to data, it also needs all
+    the data that is brought up before it (I17). A service in a guest needs that guest.
     """
     order = starting_order(resources)
+    names_data = set[str]()
+    for name in order:
+        named = [other for other in resources[name].after if other in resources]
+        if any(resources[other].brings_data or other in names_data for other in named):
+            names_data.add(name)
     touched = [resource]
     for name in order[order.index(resource) + 1 :]:
         section = resources[name]
         data = any(resources[other].brings_data for other in touched)
         needed = {*section.after, guest_of(resources, name)}
-        if (not section.after and data) or needed.intersection(touched):
+        chooses = name in names_data or (section.in_guest and section.after)
+        if (data and not chooses) or needed.intersection(touched):
             touched.append(name)
     return tuple(touched)
 

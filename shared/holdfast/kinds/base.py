@@ -6,8 +6,9 @@ A kind is a package. Its modules:
 - `kind`: `make(config, host) -> Kind`, for recovery, and `missing(config)`: why this node could not
   run it, as far as is certain, "" if nothing speaks against it. The host is a `site.Site`. A kind
   whose section has `commands` needs no `make`. Optional: `obstacle(config, trial)`, what is
-  likely to be in the way of a start, "" if nothing is; and `data(config)`, a list of the `Data`
-  that it is known to write on this node;
+  likely to be in the way of a start, "" if nothing is; `data(config)`, a list of the `Data`
+  that it is known to write on this node; and `stray(config)`, which is asked while the resource
+  should be stopped: the words of the command that ends it, or an empty list if it does not run;
 - `watch`: `make(config, known) -> Watcher`, for the monitor; without it only checks are run.
 """
 

@@ -139,6 +139,19 @@ async def obstacle(config: ResourceSection, trial: Trial) -> str:
     return problem
 
 
+async def stray(config: ResourceSection) -> list[str]:
+    """The command that ends what runs of a stopped resource; empty if its kind sees nothing.
+
+    Raises ActionFailed if that cannot be told now.
+    """
+    try:
+        ask = _offered(config, "stray")
+    except ImportError:
+        return []  # `missing` says so
+    command: list[str] = await ask(config) if ask else []
+    return command
+
+
 async def data(config: ResourceSection) -> list[Data]:
     """What it is known to write on this node. Raises ActionFailed if that cannot be told now."""
     try:

@@ -105,6 +105,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """Why the node cannot run the group, which is stopped there: a program is missing, say."""
     obstacle: Reason = ""
     """Why a start there is likely to fail: a port is taken, say. Other nodes come first."""
+    stray: bool = False
+    """Something of the stopped group runs there without an order; `obstacle` says what."""
     local_data: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
     """By resource, the data that would stay on the node."""
     differs: Reason | msgspec.UnsetType | None = msgspec.UNSET

@@ -78,6 +78,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Resources that its owner neither starts nor stops."""
     unready: dict[Name, str] = {}
     """By node, why a start there would or might fail."""
+    strays: dict[Name, str] = {}
+    """By standby, what runs there of the group without an order, and the cure."""
     local_data: dict[Name, str] = {}
     """By resource, the data that a move would leave behind."""
     differing: dict[Name, str] = {}

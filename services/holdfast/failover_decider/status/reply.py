@@ -247,6 +247,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         stopped_by_operator=planned.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
+        strays=_strays(state, view.group, now),
         local_data=_local_data(state, view.group, now),
         differing=_differing(state, view.group, now),
         kills={
@@ -272,6 +273,11 @@ def _unready(state: State, group: str, now: float) -> dict[str, str]:
     reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
     reasons = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
     return {name: why[:300] for name, why in reasons.items() if why}
+
+
+def _strays(state: State, group: str, now: float) -> dict[str, str]:
+    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
+    return {name: report.obstacle for name, report in reports.items() if report and report.stray}
 
 
 def _differing(state: State, group: str, now: float) -> dict[str, str]:

@@ -8,7 +8,16 @@ never from the job.
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import Mint
-from holdfast.recovery.core import arrivals, causes, escalation, jobs, orders, results, resume
+from holdfast.recovery.core import (
+    arrivals,
+    causes,
+    escalation,
+    jobs,
+    orders,
+    results,
+    resume,
+    strays,
+)
 from holdfast.recovery.core.messages import (
     ActionDone,
     ChecksPassed,
@@ -22,6 +31,7 @@ from holdfast.recovery.core.messages import (
     ShutdownBegan,
     SignalReceived,
     Spawned,
+    StrayStopped,
     Tick,
 )
 from holdfast.recovery.core.plan import GroupPlan
@@ -58,6 +68,8 @@ def decide(
             _spawned(step, event)
         case ActionDone():
             results.action_done(step, event)
+        case StrayStopped():
+            strays.stopped(step, event)
         case ShutdownBegan() if _may_migrate(step):
             _await_migration(step, event)
         case LeaseEnded() | ShutdownBegan():

@@ -87,6 +87,13 @@ class ActionDone(msgspec.Struct, frozen=True):
     migrated_at: float | None = None
 
 
+class StrayStopped(msgspec.Struct, frozen=True):
+    """A stop before a mount has found the resource running without an order, or has failed."""
+
+    stop: RunAction
+    done: ActionDone
+
+
 class LeaseEnded(msgspec.Struct, frozen=True):
     """The lease is about to run out, or is gone. `event` is the `lease_lost` that says so."""
 
@@ -132,6 +139,7 @@ Input = (
     | ChecksPassed
     | Spawned
     | ActionDone
+    | StrayStopped
     | LeaseEnded
     | ShutdownBegan
     | Resumed

@@ -48,6 +48,8 @@ class GroupPlan:
     storage: tuple[str, ...] = ()
     """The paths whose progress tells slow storage from storage that hangs."""
     slow_disk_restart_after: float = Thresholds().slow_disk_lasts()
+    may_use: tuple[str, ...] = ()
+    """The groups whose data it may use: those that it requires, or runs together with."""
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -58,6 +60,11 @@ class GroupPlan:
     def names(self) -> tuple[str, ...]:
         """Resources in starting order; stopping is the reverse."""
         return tuple(self.resources)
+
+    @property
+    def sees_only_its_own(self) -> bool:
+        """Whether what runs of the group on this machine cannot be another node's."""
+        return not self.shares_machine or self.moving is None
 
     @property
     def live_guest(self) -> str | None:
@@ -126,6 +133,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             moving=tuple(moving.folders(cluster, name, node)) if len(group.nodes) > 1 else None,
             storage=tuple(moving.storage(cluster, name, node)),
             slow_disk_restart_after=cluster.monitor.slow_disk_lasts(),
+            may_use=(*group.requires, *group.together_with),
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -154,6 +162,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         moving=plan.moving,
         storage=plan.storage,
         slow_disk_restart_after=plan.slow_disk_restart_after,
+        may_use=plan.may_use,
     )
 
 

@@ -49,11 +49,11 @@ def resume(step: Step, resumed: Resumed) -> None:
         step.set_order(not_after=0.0)
         if state.event and state.work is None:
             _begin_incident(step)
-        _confirm(step, results.NEW_BOOT)
+        confirm(step, results.NEW_BOOT)
     elif resumed.adopt:
         _adopt(step, resumed, unseen)
     elif state.work is not None or not step.state.all_stopped():
-        _confirm(step, LEASE_PASSED)
+        confirm(step, LEASE_PASSED)
 
 
 def _begin_incident(step: Step) -> None:
@@ -102,7 +102,7 @@ def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
                 resource=name,
             )
     if state.held_arrival() is not None and not _arrival_fits(step):
-        _confirm(step, arrivals.CHANGED)
+        confirm(step, arrivals.CHANGED)
     elif job is not None:
         head, left = job.steps[0], _planned(step.plan, job)
         if job.kind not in ("start", "recover", *arrivals.JOBS) and not state.sending():
@@ -120,7 +120,7 @@ def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
         else:
             results.finish(step)
     elif state.phase == "stopped" and not state.all_stopped() and not state.held_arrival():
-        _confirm(step, ADDED)
+        confirm(step, ADDED)
 
 
 def _arrival_fits(step: Step) -> bool:
@@ -139,7 +139,7 @@ def _planned(plan: GroupPlan, job: Job) -> tuple[Action, ...]:
     )
 
 
-def _confirm(step: Step, reason: str) -> None:
+def confirm(step: Step, reason: str) -> None:
     """Probe each resource, and stop what runs: without a lasting lease it is not ours."""
     state = step.state
     known = state.event or ""

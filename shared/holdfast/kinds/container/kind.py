@@ -50,6 +50,13 @@ async def missing(config: ContainerResource) -> str:
         return ""  # the engine cannot be asked now
 
 
+async def stray(config: ContainerResource) -> list[str]:
+    """The command that stops those of its containers that run."""
+    engine = find(config.engine)
+    names = [container.called for container in await Members(config).find(engine) if container.up]
+    return ["podman" if "podman" in engine.socket else "docker", "stop", *names] if names else []
+
+
 async def data(config: ContainerResource) -> list[Data]:
     """What its containers write on this node."""
     engine = find(config.engine)

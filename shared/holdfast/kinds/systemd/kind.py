@@ -61,6 +61,20 @@ async def missing(config: SystemdResource) -> str:
     return ""
 
 
+async def stray(config: SystemdResource) -> list[str]:
+    """The command that stops those of its units that run. A new one of them gets its drop-in."""
+    if not booted():
+        return []
+    async with manager() as systemd:
+        units = await family.read(systemd, config.name)
+    if not all(Guard(name).installed for name in guardable(config.name, units)):
+        # A drop-in without the reload that follows it would block nothing.
+        await asyncio.shield(SystemdKind(config).learn())
+    # A start that the drop-in is about to skip has a job, but is never active.
+    names = [unit.name for unit in units if unit.active not in ("inactive", "failed")]
+    return ["systemctl", "stop", *names] if names else []
+
+
 async def data(config: SystemdResource) -> list[Data]:
     """What the containers behind the unit write on this node."""
     if not booted():
@@ -186,9 +200,10 @@ class SystemdKind:
             _log.error("the drop-in of %s may still keep it from starting: %s", self._unit, error)
 
     def _learn_later(self) -> None:
-        self._learning = asyncio.create_task(self._learn(), name=f"group of {self._unit}")
+        self._learning = asyncio.create_task(self.learn(), name=f"group of {self._unit}")
 
-    async def _learn(self) -> None:
+    async def learn(self) -> None:
+        """Give each of its units the drop-in. A failure is only logged."""
         try:
             async with manager() as systemd:
                 await self._guarded_family(systemd)
@@ -196,10 +211,13 @@ class SystemdKind:
             _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
     async def _guarded_family(self, systemd: Manager) -> list[Unit]:
-        """Its units, each with its drop-in, and with a mark while the resource may run."""
+        """Its units, each with its drop-in, and with a mark while the resource may run.
+
+        A unit that is not installed gets the drop-in too, so that its package does not start it.
+        """
         async with self._guarding:
             units = await family.read(systemd, self._unit)
-            if units[0].loaded != "loaded":
+            if units[0].loaded != "loaded" and not os.access(UNITS, os.W_OK):
                 return units
             names = guardable(self._unit, units).union(self._triggers)
             self._guards = {name: Guard(name) for name in names}

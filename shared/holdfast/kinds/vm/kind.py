@@ -76,6 +76,11 @@ async def obstacle(config: VmResource, trial: Trial) -> str:
     return ""
 
 
+async def stray(config: VmResource) -> list[str]:
+    """The command that shuts the guest down, if its QEMU runs."""
+    return ["virsh", "shutdown", config.domain] if find(config.domain) else []
+
+
 class VmKind:
     """libvirt starts it and asks it to shut down; ending it needs only the kernel."""
 

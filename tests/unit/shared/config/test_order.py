@@ -16,16 +16,21 @@ def test_resources_start_as_written_but_each_after_those_it_names() -> None:
     assert starting_order(written) == ("log", "address", "web", "job")
 
 
-def test_what_names_nothing_restarts_with_the_data_before_it_and_with_nothing_else() -> None:
+def test_what_names_no_data_restarts_with_the_data_before_it_and_with_nothing_else() -> None:
     resources = {
         "log": process(),
         "data": VolumeResource(volume="v"),
         "database": process(),
         "address": process("log"),
         "web": process("address"),
+        "other": VolumeResource(volume="w", after=["data"]),
+        "report": process("data"),
+        "mail": process("report"),
+        "job": process("log"),
     }
-    assert with_dependents(resources, "data") == ("data", "database")
-    assert with_dependents(resources, "log") == ("log", "address", "web")
+    assert with_dependents(resources, "data") == tuple(resources)[1:]
+    assert with_dependents(resources, "other") == ("other", "job")
+    assert with_dependents(resources, "log") == ("log", "address", "web", "job")
     assert with_dependents(resources, "database") == ("database",)
 
 

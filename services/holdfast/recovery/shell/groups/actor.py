@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 
@@ -33,6 +33,7 @@ from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups import reports
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.recheck import Recheck
+from holdfast.recovery.shell.groups.strays import Sweeper
 from holdfast.recovery.shell.journal import Journal, JournalError
 from holdfast.recovery.shell.readiness import ability
 from holdfast.recovery.shell.readiness.poller import Readiness
@@ -110,10 +111,12 @@ class Actor:
         suspended_until: Callable[[], float],
         booted: asyncio.Event | None = None,
         unwatched: Callable[[str], Awaitable[None]] | None = None,
+        users: Callable[[], Sequence[Sweeper]] = tuple,
     ) -> None:
         """`changed` is called after each step; `suspended_until`: see `decide`.
 
         `unwatched` is awaited before a sound group stops or migrates by order: that is no failure.
+        `users` returns the sweepers of the groups that may use this group's data.
         """
         self._unwatched = unwatched
         self.plan, self.state = plan, state
@@ -127,6 +130,7 @@ class Actor:
         self._deferred = False
         """The newest state is only in `/run`, because a paused guest would wait for the disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed, executor.processes)
+        self.sweeper = Sweeper(plan, lambda: self.state, executor, inputs.send, users)
         self._recheck = Recheck(plan, emitter.emit)
         self._watched: tuple[object, list[WatchedResource]] = None, []
         self._reported: tuple[object, GroupReport] | None = None
@@ -373,7 +377,7 @@ class Actor:
             for name in jobs.alongside(self.plan, self.state)
         ]
         try:
-            done, *_ = await asyncio.gather(*map(self._executor.run, [action, *others]))
+            done, *_ = await asyncio.gather(*map(self.sweeper.run, [action, *others]))
         except Exception as error:
             _log.exception("group %s: %s of %s", action.group, action.verb, action.resource)
             done = ActionDone(number=action.number, ok=False, took=0.0, reason=f"defect: {error!r}")

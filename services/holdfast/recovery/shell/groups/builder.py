@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from weakref import WeakSet
+from weakref import WeakSet, WeakValueDictionary
 
 from holdfast import clock
 from holdfast.bus.bus import Bus
@@ -20,6 +20,7 @@ from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor, Inputs
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.footprints import FootprintTracker
+from holdfast.recovery.shell.groups.strays import Sweeper
 from holdfast.recovery.shell.groups.wrappers import ChangedKind, ConfirmedKind, UnmanagedKind
 from holdfast.recovery.shell.journal import Journal
 from holdfast.recovery.shell.maintenance import Maintenance
@@ -57,6 +58,8 @@ class Builder:
         self._announcing: WeakSet[Announcing] = WeakSet()
         self._trackers: dict[str, list[FootprintTracker]] = {}
         """Of each group's newest actor."""
+        self._actors: WeakValueDictionary[str, Actor] = WeakValueDictionary()
+        """Each group's newest actor."""
 
     def announce(self) -> None:
         """Tell the network again what runs here."""
@@ -92,10 +95,21 @@ class Builder:
             lambda: self._maintenance.until(plan.group),
             self._booted,
             self._unwatched,
+            lambda: self._users(plan.group),
         )
+        self._actors[plan.group] = actor
         resumed = self._resumed(plan, state, kinds, lease_lasts=lease_lasts)
         actor.send(replace(resumed, alive=frozenset()) if known else resumed)
         return actor
+
+    def _users(self, group: str) -> list[Sweeper]:
+        """The sweepers of the groups that may use this group's data."""
+        configured = self._cluster().groups if self._cluster else self._actors
+        return [
+            actor.sweeper
+            for name, actor in self._actors.items()
+            if name in configured and group in actor.plan.may_use
+        ]
 
     def _resumed(
         self, plan: GroupPlan, state: GroupState, kinds: dict[str, Kind], *, lease_lasts: bool

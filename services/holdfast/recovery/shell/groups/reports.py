@@ -35,6 +35,7 @@ def of_group(
         left=_left(plan, state),
         unable=readiness.unable,
         obstacle=readiness.obstacle,
+        stray=bool(readiness.stray),
         local_data=dict(list(readiness.local_data.items())[:MOST_LOCAL_DATA]),
         differs=readiness.differs,
         resumable=state.phase == "stopped" and state.resumable,

@@ -14,7 +14,8 @@ from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
-from holdfast.recovery.shell.readiness import ability, inspection, settings
+from holdfast.recovery.core.strays import can_stray, mount_points
+from holdfast.recovery.shell.readiness import ability, inspection, settings, strays
 from holdfast.recovery.shell.readiness.guests import LiveMoves, StayingState
 from holdfast.recovery.shell.readiness.holders import Holders, Processes
 from holdfast.recovery.shell.readiness.local_data import left_behind
@@ -47,7 +48,7 @@ class Readiness:
         processes: Processes = lambda _: ([], []),
     ) -> None:
         self._plan, self._state, self._changed = plan, state, changed
-        self._unable = ""
+        self._unable = self._stray = ""
         self._obstacle: str | None = None
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
@@ -62,7 +63,7 @@ class Readiness:
 
     def basis(self) -> object:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
-        found = self._unable, self._obstacle, self._differs, self.rehearsal
+        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal
         data = self.written.found, self.written.known, self._of_containers, self._of_guests
         return self._state().phase, found, data
 
@@ -127,23 +128,29 @@ class Readiness:
         return self._unable if self._stopped else ""
 
     @property
+    def stray(self) -> str:
+        """What runs here although the group is stopped, with the cure."""
+        return self._stray if self._stopped else ""
+
+    @property
     def obstacle(self) -> str:
         """Why it might."""
         last = self.rehearsal
         failed = f"{FAILED_REHEARSAL}: {last.reason}" if last and last.outcome == "failed" else ""
-        return (self._obstacle or failed) if self._stopped else ""
+        return (self._stray or self._obstacle or failed) if self._stopped else ""
 
     @property
     def reason(self) -> str:
         """Why `health` is not well."""
         behind = (stays_behind(self._plan.group, *one) for one in self._of_containers.items())
-        return (self._unable or self._obstacle or next(behind, "")) if self._stopped else ""
+        found = self._unable or self._stray or self._obstacle or next(behind, "")
+        return found if self._stopped else ""
 
     @property
     def health(self) -> Health:
         """Both in one word."""
         if self.reason:
-            return Health.FAILED if self.unable else Health.DEGRADED
+            return Health.FAILED if self.unable or self.stray else Health.DEGRADED
         inspected = self._stopped and self._obstacle is not None
         return Health.OK if inspected or self._state().phase == "active" else Health.UNKNOWN
 
@@ -188,7 +195,8 @@ class Readiness:
 
     async def _inspect(self, *, idle: bool) -> PreflightReply:
         found = await self._ability(BACKGROUND_WITHIN)
-        obstacles = await self._obstacles(idle=idle)
+        obstacles, _ = await asyncio.gather(self._obstacles(idle=idle), self._find_stray())
+        obstacles = [*filter(None, [self.stray]), *obstacles]
         if found is None:
             found, obstacles = self.unable, [*obstacles, inspection.too_slow(BACKGROUND_WITHIN)]
         versions, _ = await asyncio.gather(inspection.versions(self._plan), self._find_local_data())
@@ -197,12 +205,13 @@ class Readiness:
     async def refresh(self) -> None:
         """What is due, every POLL_INTERVAL and when the group's phase has changed."""
         if not self._stopped:
-            self._unable, self._obstacle = "", None
+            self._unable, self._stray, self._obstacle = "", "", None
             self._inspect_at = clock.monotonic() + POLL_INTERVAL
         try:
             await self._holders.note_own()
             if self._stopped:
                 await self._ability(BACKGROUND_WITHIN)
+                await self._find_stray()
                 if self._obstacle or clock.monotonic() >= self._inspect_at:
                     self._inspect_at = clock.monotonic() + INSPECT_EVERY
                     await self._obstacles(idle=False)
@@ -212,7 +221,7 @@ class Readiness:
             _log.exception("group %s: its readiness is not known", self._plan.group)
 
     async def until_due(self, phase_changed: Coroutine[None, None, None]) -> None:
-        """Wait for the next `refresh`. A standby looks for missing files more often meanwhile."""
+        """Wait for the next `refresh`. A standby looks for missing files and strays meanwhile."""
         waits = [asyncio.create_task(one) for one in (phase_changed, self._files_changed())]
         try:
             await asyncio.wait(waits, timeout=POLL_INTERVAL, return_when=asyncio.FIRST_COMPLETED)
@@ -223,6 +232,7 @@ class Readiness:
         while True:
             await asyncio.sleep(FILES_EVERY)
             with contextlib.suppress(Exception):  # `refresh` logs it
+                await self._find_stray(probes=bool(self._stray))
                 if self._stopped and await ability.missing(self._plan) != self._unable:
                     return
 
@@ -233,6 +243,24 @@ class Readiness:
             self._unable = found
             self._changed()
         return found
+
+    async def _find_stray(self, *, probes: bool = True) -> None:
+        """Without `probes`, none of the group's programs is run."""
+        plan, before = self._plan, self._state()
+        if not (self._stopped and plan.sees_only_its_own) or self._rehearses:
+            return
+        folders = mount_points(plan, *plan.startable)
+        found = await strays.running(plan, can_stray(plan), before.epoch, folders, probes=probes)
+        if self._rested(before) and not self._rehearses and found != self._stray:
+            self._stray = found
+            if not found and self._obstacle:  # the stray may have been what took a port
+                await self._obstacles(idle=False)
+            self._changed()
+
+    @property
+    def _rehearses(self) -> bool:
+        """Whether a rehearsal runs, whose programs a probe could take for a stray."""
+        return bool(self.rehearsal and self.rehearsal.running)
 
     async def _obstacles(self, *, idle: bool) -> list[str]:
         before = self._state()
