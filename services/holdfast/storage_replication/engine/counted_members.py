@@ -50,6 +50,8 @@ class CountedMembers:
         """Up to here all is durable, here and at everybody who counts; -1 while `blocked`."""
         if self.blocked:
             return -1
+        if len(self.waited) == 1:
+            return min(self._stream.synced, self.waited[0].flushed)
         return min([self._stream.synced, *(peer.flushed for peer in self.waited)])
 
     def complete(self) -> list[str]:

@@ -248,19 +248,20 @@ class Primary:
             replies, moved = self.replies, True
             while moved and not self._ended:
                 self._write_back()
-                acknowledged = replies.acknowledge()
-                moved = replies.answer_flushes()
-                moved |= replies.answer_reads()
+                answered = replies.acknowledge()
+                answered |= replies.answer_flushes()
+                moved = replies.answer_reads()
                 moved |= self._release()
                 # Whoever was told may have written more.
-                moved |= acknowledged and bool(replies.pending)
+                moved |= answered and bool(replies.pending)
         finally:
             self._advancing = False
 
     def _write_back(self) -> None:
         unflushed = self.stream.unflushed
         if unflushed.bytes:
-            unflushed.flushed(self.counted.flushed(), self.now())
+            if unflushed.ends_with(durable := self.counted.flushed()):
+                unflushed.flushed(durable, self.now())
             if unflushed.due:
                 self.stream.flush()
 

@@ -45,6 +45,10 @@ class Unflushed:
             self._flushes.append((seq, size, self.bytes, now))
         return size
 
+    def ends_with(self, seq: int) -> bool:
+        """Whether an open flush ends once everything up to `seq` is durable."""
+        return bool(self._flushes) and self._flushes[0][0] <= seq
+
     def flushed(self, seq: int, now: float) -> None:
         """Everything up to `seq` is durable on the copies that writes wait for."""
         while self._flushes and self._flushes[0][0] <= seq:
