@@ -14,7 +14,14 @@ PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
 
 
 @pytest.mark.parametrize(
-    "tests", ["systemd_units.py", "systemd_kind.py", "systemd_stops.py", "systemd_containers.py"]
+    "tests",
+    [
+        "systemd_units.py",
+        "systemd_kind.py",
+        "systemd_stops.py",
+        "systemd_containers.py",
+        "systemd_strays.py",
+    ],
 )
 def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> None:
     need("systemd-nspawn", "dbus-daemon", "pgrep", *["dockerd"] * ("containers" in tests))
