@@ -86,6 +86,7 @@ nav:
           - docs/causes.md
       - The cluster:
           - docs/networks.md
+          - docs/firewall.md
           - Voters: docs/voters.md
           - Tuning: docs/tuning.md
           - docs/security.md

@@ -196,6 +196,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "quarantine": "how long a quarantine lasts; without it an operator clears it",
         "on_role_change": "program and arguments, run on a host when the group has become active "
         "or inactive there; [nothing waits for it](subscribe.md#a-command-for-each-change-of-role)",
+        "client_ports": "the TCP ports that must be [open](firewall.md#the-ports-of-a-service) on "
+        "each of its nodes; without it, those of its checks",
         "rehearse_every": "how often each standby [rehearses](rehearse.md#on-a-schedule) the "
         "group: such as `7d`; default `never`",
         "rehearse_without": "resources and checks that a rehearsal "

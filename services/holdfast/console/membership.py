@@ -5,6 +5,7 @@ from holdfast.client.terminal import report
 from holdfast.config.model import Cluster
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.operation import preview
+from holdfast.console.deploy.ports import require_open
 from holdfast.console.deploy.preflight import heard, owned
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import Rollout
@@ -29,6 +30,7 @@ async def add_place(rollout: Rollout, in_use: str, name: str) -> None:
     elif name in key_list.shut_out(rollout.home.path):
         raise HoldfastError("is shut out", place=name, cure=f"`holdfast keys admit {name}`")
     await rollout.survey()
+    await require_open(parsed(rollout.text), rollout.places)
     await rollout.prepare()
     await rollout.change()
     await rollout.finish()

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 
 from holdfast.config.model import Bus, ClusterFile
 from holdfast.config.volume_check import address_of
-from holdfast.config.volumes import CopiedVolume, DrbdVolume
+from holdfast.config.volumes import CopiedVolume
 from holdfast.local.facts import Endpoint, Plan
 
 RESCUE_PORT = 8476
@@ -23,13 +23,9 @@ def plan(cluster: ClusterFile, place: str, state: str = "", blank: Collection[st
     votes = place in cluster.cluster.all_voters()
     devices = [device for one in cluster.nodes.values() for device in one.fence] if votes else []
     connect = [one for other in others for one in _bus_ports(cluster, other)]
-    connect += [one for one in _volume_ports(cluster, place, blank) if one.place != place]
-    for other in others if votes else ():
-        connect.append(Endpoint(other, cluster.places()[other].address, RESCUE_PORT, "rescue"))
-    own = [one for one in _volume_ports(cluster, place, [place]) if one.place == place]
     return Plan(
         state=state,
-        listen=[*_bus_ports(cluster, place), *own],
+        listen=[*_bus_ports(cluster, place), *_volume_ports(cluster, place)],
         connect=connect[:MOST_ENDPOINTS],
         watchdog=node.watchdog.device if node and node.watchdog else "",
         programs=sorted({device.agent for device in devices}),
@@ -64,10 +60,8 @@ def _bus_ports(cluster: ClusterFile, place: str) -> list[Endpoint]:
     return [one for at in member.all_addresses() for one in bus_ports(place, at, member.bus)]
 
 
-def _volume_ports(cluster: ClusterFile, place: str, blank: Collection[str]) -> Iterator[Endpoint]:
-    """Of the volumes that `place` has a copy of. A running DRBD would take a probe for its peer."""
+def _volume_ports(cluster: ClusterFile, place: str) -> Iterator[Endpoint]:
     for volume in cluster.volumes.values():
-        if isinstance(volume, CopiedVolume) and place in volume.members:
-            for node, member in volume.members.items():
-                if member.port and (node in blank or not isinstance(volume, DrbdVolume)):
-                    yield Endpoint(node, address_of(cluster, node, member), member.port, "volume")
+        member = volume.members.get(place) if isinstance(volume, CopiedVolume) else None
+        if member and member.port:
+            yield Endpoint(place, address_of(cluster, place, member), member.port, "volume")

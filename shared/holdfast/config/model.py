@@ -230,6 +230,7 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     # Left out when unset, so that an earlier version reads this one's snapshots.
     rehearse_every: RehearsalPeriod | UnsetType = UNSET
     rehearse_without: Annotated[list[LeftOut], Meta(max_length=32)] | UnsetType = UNSET
+    client_ports: Annotated[list[Port], Meta(max_length=64)] | UnsetType = UNSET
 
     def migrates_live(self) -> bool:
         """Whether its guest keeps running in an orderly move."""

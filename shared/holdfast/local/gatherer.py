@@ -38,17 +38,18 @@ class Gatherer:
 
     async def clock(self, within: float = STEP_WITHIN) -> float:
         """The machine's wall time."""
-        return await self._ask("clock", Plan(), float, within)
+        return await self.ask("clock", Plan(), float, within)
 
     async def listen(self, plan: Plan) -> list[Endpoint]:
         """Hold the plan's ports open until the end, unless a place is installed there."""
-        return await self._ask("listen", plan, list[Endpoint], STEP_WITHIN)
+        return await self.ask("listen", plan, list[Endpoint], STEP_WITHIN)
 
     async def gather(self, plan: Plan) -> Facts:
         """Everything else."""
-        return await self._ask("gather", plan, Facts, STEP_WITHIN)
+        return await self.ask("gather", plan, Facts, STEP_WITHIN)
 
-    async def _ask(self, step: str, plan: Plan, kind: type[T], within: float) -> T:
+    async def ask(self, step: str, plan: object, kind: type[T], within: float) -> T:
+        """Take a step. This also serves `holdfast.local.knocks`, which has the same protocol."""
         assert self.process.stdin
         assert self.process.stdout
         assert self.process.stderr

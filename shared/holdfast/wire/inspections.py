@@ -3,13 +3,14 @@
 None of them changes anything, so a place may send them with the key of its decider.
 """
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Name
 from holdfast.local.facts import Facts
+from holdfast.local.knocks import Attempt
 from holdfast.wire.configurations import ConfigurationRequest
 from holdfast.wire.message import Message
 from holdfast.wire.requests import StatusRequest, TryRequest
@@ -17,18 +18,41 @@ from holdfast.wire.requests import StatusRequest, TryRequest
 PIECE_BYTES = 45 * 1024
 """Base64 makes a piece a third longer."""
 MOST_EXCERPT_BYTES = 24 << 20
+MOST_ATTEMPTS, MOST_CURE = 100, 700
+
+
+class PortsQuestion(msgspec.Struct, frozen=True):
+    """A step in the search for closed ports.
+
+    The place is to `knock` as the attempts' source, to `watch` while it has their sources knock, or
+    to tell the `cure` for their ports in its firewall.
+    """
+
+    step: Literal["knock", "watch", "cure"]
+    attempts: Annotated[list[Attempt], Meta(max_length=MOST_ATTEMPTS)]
+
+
+class PortsAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """The attempts that were made, or the cure."""
+
+    attempts: Annotated[list[Attempt], Meta(max_length=MOST_ATTEMPTS)] = []
+    cure: Annotated[str, Meta(max_length=MOST_CURE)] = ""
 
 
 class ClockRequest(Message, frozen=True, kw_only=True, tag="clock"):
-    """The wall time of a place; its decider replies at once."""
+    """The wall time of a place; its decider replies at once, unless it is asked about ports."""
 
     place: Name
+    ports: PortsQuestion | None = None
+    """This has no request of its own: every decider gets each request, and those before 1.1.0
+    would report one with a new tag as rejected."""
 
 
 class ClockReply(Message, frozen=True, kw_only=True, tag="clock_reply"):
     """Seconds since 1970."""
 
     now: float
+    ports: PortsAnswer | None = None
 
 
 class FactsRequest(Message, frozen=True, kw_only=True, tag="facts"):

@@ -156,10 +156,9 @@ def test_mistakes_of_the_network_are_found(site):
         site.boot(place)
     lines = site.doctor()
     assert said(lines, "ports", "fail") == {
-        "alpha": "does not reach beta at 10.77.0.2:7001: refused\n",
-        "beta": "does not reach alpha at 10.77.0.1:6222: no answer\n",
-        "witness": "does not reach alpha at 10.77.0.1:6222: no answer\n"
-        "10.77.0.3:6222 is taken by another program\n",
+        "alpha": "beta, witness cannot reach alpha at TCP port 6222 (for the bus)\n",
+        "beta": "alpha cannot reach beta at TCP port 7001 (for volume data)\n",
+        "witness": "10.77.0.3:6222 is taken by another program\n",
     }
     assert said(lines, "mtu", "fail") == {
         "alpha": "packets of 9000 bytes do not reach beta at 10.77.0.2\n",

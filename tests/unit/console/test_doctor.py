@@ -1,7 +1,6 @@
 """The doctor's checks. Facts about a machine are gathered from files in their real formats."""
 
 import ast
-import dataclasses
 import os
 import shutil
 import subprocess
@@ -22,7 +21,7 @@ from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running
 from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
-from holdfast.local import facts
+from holdfast.local import facts, knocks
 from holdfast.local.facts import Facts, Plan, System
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus, MarkStatus, StatusReply, Tried
@@ -95,19 +94,6 @@ def write(root: Path, files: dict[str, str]) -> None:
         (root / name).write_text(text)
 
 
-@pytest.mark.parametrize(
-    ("outcome", "said"),
-    [("ECONNREFUSED", "pass alpha"), ("ETIMEDOUT", "warn alpha: would not learn of a rescue")],
-)
-def test_a_firewall_that_would_hide_a_rescue_is_found(outcome, said):
-    reached = [
-        dataclasses.replace(one, outcome=outcome if one.port == 8476 else "open")
-        for one in examination.plan(cluster(), "alpha").connect
-        if one.place == "beta"
-    ]
-    has(lines("ports", examined={"alpha": place(reached=reached)}), said)
-
-
 def test_the_way_of_each_mounted_volume_is_named():
     pulse = VolumePulse(volume="data", standing="in_sync", role="primary", epoch=1, size=1)
     volumes = [
@@ -121,8 +107,9 @@ def test_the_way_of_each_mounted_volume_is_named():
     )
 
 
-def test_the_gathering_imports_the_standard_library_only():
-    nodes = list(ast.walk(ast.parse(Path(facts.__file__).read_text())))
+@pytest.mark.parametrize("program", [facts, knocks])
+def test_the_gathering_imports_the_standard_library_only(program):
+    nodes = list(ast.walk(ast.parse(Path(program.__file__).read_text())))
     names = [one.name for node in nodes if isinstance(node, ast.Import) for one in node.names]
     names += [node.module for node in nodes if isinstance(node, ast.ImportFrom)]
     assert {name.partition(".")[0] for name in names} <= sys.stdlib_module_names
@@ -375,9 +362,7 @@ members = { alpha = { path = "/dev/a", port = 7788 }, beta = { path = "/dev/a", 
 nodes = ["alpha", "beta"]
 resources.d = { kind = "volume", volume = "d" }
 """
-    for blank, tried in (((), False), (["beta"], True)):
-        plan = examination.plan(cluster(more=drbd), "alpha", blank=blank)
-        assert any(one.port == 7788 for one in plan.connect) is tried
+    assert 7788 not in {one.port for one in examination.plan(cluster(more=drbd), "alpha").connect}
 
 
 def test_text_of_a_machine_stays_text_within_the_width():

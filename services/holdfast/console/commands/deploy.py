@@ -10,7 +10,15 @@ from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
-from holdfast.console.deploy import acceptance, containers, custody, installer, key_steps, machine
+from holdfast.console.deploy import (
+    acceptance,
+    containers,
+    custody,
+    installer,
+    key_steps,
+    machine,
+    ports,
+)
 from holdfast.console.deploy.bundle import parsed, read
 from holdfast.console.deploy.drivers import Steps, side_by_side
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
@@ -47,6 +55,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
         voters = parsed(rollout.text).cluster.voters
         if sum(one.runs for one in rollout.places if one.name in voters) * 2 > len(voters):
             rollout.text, changed = await _wanted(rollout)
+            await ports.require_open(parsed(rollout.text), rollout.places)
             await rollout.prepare()
             keys = (one.remote.run(key_steps.has_newer_list, one.files) for one in rollout.places)
             rollout.changed |= changed or any(await side_by_side(keys))
@@ -55,6 +64,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
                 await _apply(rollout)
         else:
             _require_one_file(rollout)
+            await ports.require_open(parsed(rollout.text), rollout.places)
             await rollout.prepare(running=False)
             await rollout.start(rollout.places)
         await rollout.finish()

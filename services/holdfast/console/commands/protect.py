@@ -113,6 +113,9 @@ class Selection:
     any_host_name: bool = False
     """Confirm that the service finds its data on any host, although files are named after this
     one."""
+    any_firewall: bool = False
+    """Confirm that clients reach the service on every node, although the cluster's machines do
+    not."""
 
     def left(self) -> list[str]:
         """The paths of --leave, absolute."""
@@ -262,6 +265,7 @@ def _options(
         move=move,
         leave=selection.left(),
         any_host_name=selection.any_host_name,
+        any_firewall=selection.any_firewall,
     )
 
 
@@ -278,6 +282,7 @@ def _check_options(found: Found, address: str | None, selection: Selection, movi
             "--leave": selection.leave,
             "--local-data": selection.local_data,
             "--any-host-name": selection.any_host_name,
+            "--any-firewall": selection.any_firewall,
             "--data": moving.data,
             "--size": moving.size,
             "--filesystem": moving.filesystem != STAYING.filesystem,

@@ -21,6 +21,7 @@ SINCE = {
     "triggers": "1.0.0",
     "host_name": "1.0.0",
     "handshake": "1.0.0",
+    "client_ports": "1.1.0",
 }
 """By key, or by kind of check: the first version that knows it."""
 

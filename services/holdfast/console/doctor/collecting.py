@@ -8,9 +8,10 @@ from collections.abc import Awaitable, Callable
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
+from holdfast.checks import ports as search
 from holdfast.client.leader import LEADER_WITHIN
 from holdfast.clock import monotonic
-from holdfast.config import ClusterFile, examination
+from holdfast.config import ClusterFile, examination, ports
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy import custody
 from holdfast.console.deploy.preflight import heard
@@ -56,6 +57,7 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
     """As much as can be had. This machine is examined directly if its decider does not answer."""
     cluster, running, leaderless = access.last_known(), None, None
     found: dict[str, Examined | Unexamined] = {}
+    closed: list[search.ClosedPorts] = []
     if isinstance(asker, HoldfastError):
         leaderless = Unexamined(f"{asker.place}: {asker.problem}", asker.cure)
     else:
@@ -63,6 +65,8 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         cluster = in_use[0] if in_use else cluster
         places = await asyncio.gather(*(_examine(asker, one) for one in cluster.places()))
         found = dict(zip(cluster.places(), places, strict=True))
+        answering = {place for place, result in found.items() if result is not SILENT}
+        closed = await search.find(search.OverBus(asker.bus), ports.needs(cluster), answering)
         running = await _running(asker, cluster) if in_use else None
         leaderless = None if running else NO_LEADER
         silent = [place for place, one in found.items() if one is SILENT]
@@ -77,6 +81,7 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         judged=await asyncio.to_thread(judge, cluster),
         examined={name: one for name, one in found.items() if isinstance(one, Examined)},
         unexamined=unexamined,
+        closed=closed,
         running=running,
         leaderless=leaderless,
         keys=pins.Current(access.secrets).get(),

@@ -4,6 +4,7 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.checks.ports import ClosedPorts
 from holdfast.client.findings import Finding
 from holdfast.config import ClusterFile
 from holdfast.console.config.validation import Judged
@@ -72,6 +73,7 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     judged: Judged | None = None
     examined: dict[str, Examined] = {}
     unexamined: dict[str, Unexamined] = {}
+    closed: list[ClosedPorts] = []
     running: Running | None = None
     leaderless: Unexamined | None = None
     """Why the cluster did not answer; None if it did, or was not asked."""

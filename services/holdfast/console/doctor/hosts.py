@@ -9,14 +9,16 @@ import re
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
 
+from holdfast.checks import ports as search
 from holdfast.client.connection import Which, state_folder
-from holdfast.config import ClusterFile, examination
+from holdfast.config import ClusterFile, examination, ports
 from holdfast.config.load import load
 from holdfast.config.model import Bus
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy import prerequisites
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import CLUSTER
+from holdfast.console.deploy.ports import OverSsh
 from holdfast.console.deploy.remote import Remote
 from holdfast.console.doctor.collecting import compare_clock
 from holdfast.console.doctor.evidence import Evidence, Examined, Unexamined
@@ -39,11 +41,14 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
         visit = _Visit(cluster, remotes, stack)
         await visit.each(visit.open)
         await visit.each(visit.examine)
+    reached = {name: remotes[name] for name in visit.examined}
+    needs = ports.needs(cluster) if cluster else []
     return Evidence(
         cluster=cluster,
         judged=await asyncio.to_thread(judge, cluster) if cluster else None,
         examined={name: visit.examined[name] for name in remotes if name in visit.examined},
         unexamined=visit.unexamined,
+        closed=await search.find(OverSsh(reached), needs, reached),
         for_containers=settings.image is not None,
         packaged=prerequisites.packaged(),
     )
@@ -132,8 +137,8 @@ class _Visit:
     def _plan(self, name: str, blank: Collection[str]) -> Plan:
         if self._cluster is not None:
             return examination.plan(self._cluster, name, blank=blank)
-        ports = [port for one in self._remotes for port in examination.bus_ports(one, one, Bus())]
+        usual = [port for one in self._remotes for port in examination.bus_ports(one, one, Bus())]
         return Plan(
-            listen=[one for one in ports if one.place == name],
-            connect=[one for one in ports if one.place != name],
+            listen=[one for one in usual if one.place == name],
+            connect=[one for one in usual if one.place != name],
         )

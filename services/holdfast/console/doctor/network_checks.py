@@ -30,31 +30,28 @@ _NO_ROUTE = ("unreachable or rejected", f"check routes and cables, and {_OPEN}")
 
 
 def ports(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
-    """Whether the place can have its own ports, and reaches those of the others."""
+    """Whether the place can have its own ports, and whether a firewall closes any."""
     problems = []
     for one in found.held:
         if one.outcome != "open":
             unknown = ("{at} cannot be opened: " + one.outcome, "correct the address or the port")
             text, cure = _NOT_HELD.get(one.outcome, unknown)
             problems.append(Verdict("fail", text.format(at=_at(one), address=one.address), cure))
+    problems += [
+        Verdict("fail" if closed.certain else "warn", closed.problem, closed.cure())
+        for closed in evidence.closed
+        if closed.place == place
+    ]
+    # Without the bus, or with an earlier version, only its ports are tried, by plain connections.
+    told = {(need.source, need.place, need.port) for each in evidence.closed for need in each.needs}
     for one in found.facts.reached:
-        # A copy that does not run has no listener; the check `health` says whether it should.
-        idle = one.purpose == "volume" and one.outcome == "ECONNREFUSED" and not found.blank
-        if one.outcome != "open" and not idle and one.purpose != "rescue":
+        of_bus = one.purpose in ("clients", "routes")
+        if of_bus and one.outcome != "open" and (place, one.place, one.port) not in told:
             why, cure = _NOT_REACHED.get(one.outcome, _NO_ROUTE)
             text = f"does not reach {one.place} at {_at(one)}: {why}"
             problems.append(Verdict("fail", text, cure.format(place=one.place)))
-    problems = problems or list(_rescue_ports(found.facts.reached))
-    well = Verdict("pass", "the ports of the other places are reached")
+    well = Verdict("pass", "no port is seen to be closed")
     yield from problems or [well if found.facts.reached else _ALONE]
-
-
-def _rescue_ports(reached: list[Endpoint]) -> Iterator[Verdict]:
-    """Nothing listens there before a rescue, so a refusal shows that the way is free."""
-    for one in reached:
-        if one.purpose == "rescue" and one.outcome not in ("open", "ECONNREFUSED"):
-            text = f"would not learn of a rescue on {one.place}: it does not reach {_at(one)}"
-            yield Verdict("warn", text, _OPEN.format(place=one.place))
 
 
 def _at(port: Endpoint) -> str:

@@ -132,6 +132,8 @@ class Draft:
     """As the key of that name."""
     volumes: dict[str, str] = field(default_factory=dict)
     """Of a guest, by resource."""
+    client_ports: list[int] | None = None
+    """As the key of that name."""
 
     @property
     def steps(self) -> int:
@@ -155,6 +157,8 @@ class Draft:
             names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
             resources[next(name for name in names if name not in resources)] = keys
         head: dict[str, Any] = {"nodes": self.nodes}
+        if self.client_ports is not None:
+            head["client_ports"] = self.client_ports
         if alone:
             head = {"nodes": self.nodes[:1], "redundant": False}
         return tomlkit.dumps({"groups": {self.group: {**head, "resources": resources}}})

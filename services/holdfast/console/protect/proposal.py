@@ -22,6 +22,7 @@ from holdfast.console.config.validation import claim_problems
 from holdfast.console.protect import (
     accounting,
     data_plan,
+    firewalls,
     folders,
     host_names,
     idle_data,
@@ -62,6 +63,7 @@ class GroupOptions:
     move: MoveOptions | None = None
     leave: list[str] = field(default_factory=list)
     any_host_name: bool = False
+    any_firewall: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -134,6 +136,7 @@ async def propose(
     proposed = await _accounted(bus, cluster, proposed, options)
     for companion in found.companions:
         proposed = await _with_companion(bus, as_new(base).cluster, proposed, companion)
+    proposed = await _with_ports(bus, proposed, accepted=options.any_firewall)
     problems = await _problems(proposed, cluster, options, resumed=bool(begun))
     warnings = [
         *preflight.warnings(proposed.draft, proposed.answers),
@@ -144,6 +147,18 @@ async def propose(
         proposed,
         problems=list(dict.fromkeys([*problems, *proposed.problems, *misnamed])),
         warnings=list(dict.fromkeys(warnings)),
+    )
+
+
+async def _with_ports(bus: Bus, proposed: Proposed, *, accepted: bool) -> Proposed:
+    """The proposal with its clients' ports, and with what the firewalls have against it."""
+    draft = await firewalls.with_client_ports(bus, proposed.base, proposed.draft, accepted=accepted)
+    problems, warnings = await firewalls.closed_ports(bus, proposed.base, draft, accepted=accepted)
+    return replace(
+        proposed,
+        draft=draft,
+        problems=[*proposed.problems, *problems],
+        warnings=[*proposed.warnings, *warnings],
     )
 
 

@@ -14,6 +14,7 @@ from holdfast import clock
 from holdfast.config import examination
 from holdfast.errors import HoldfastError
 from holdfast.excerpts import make_excerpt
+from holdfast.failover_decider.shell import port_trials
 from holdfast.failover_decider.shell.admin import MOST_PROBLEMS, Admin
 from holdfast.fence_agents.check import check_devices
 from holdfast.local import gatherer
@@ -65,7 +66,8 @@ class Inspections:
             return None
         match request:
             case ClockRequest():
-                return ClockReply(now=time.time())
+                ports = await port_trials.answer(self._rt, request.ports) if request.ports else None
+                return ClockReply(now=time.time(), ports=ports)
             case FactsRequest():
                 if self._examining is None or self._examining.done():
                     self._examining = asyncio.create_task(self._examine())
