@@ -102,6 +102,8 @@ class Cause(StrEnum):
         [_failed(ProbeName.QEMU)], Response.SWITCH_OVER)
 
     # A resource has failed because of a layer below it
+    FILESYSTEM_FAILED = ("filesystem_failed", "a file system or the storage below it has failed",
+        [_failed(ProbeName.FILESYSTEM)], Response.RESTART)
     LINK_DOWN = ("link_down", "a network interface is down",
         [_found(ProbeName.LINK), _failed(ProbeName.ADDRESS)], Response.RESTART)
     HOST_OUT_OF_MEMORY = ("host_out_of_memory", "the host ran out of memory",
@@ -153,8 +155,13 @@ class Cause(StrEnum):
         return self.response is not Response.FAIL_OVER
 
     def response_under(self, report_only: Collection[str]) -> Response:
-        """The cause's response, unless `report_only` names the cause."""
-        return Response.REPORT if self.optional and self in report_only else self.response
+        """The cause's response, unless `report_only` names the cause.
+
+        `application` also covers a failed file system, as it did before that had its own name.
+        """
+        covered = self is Cause.FILESYSTEM_FAILED and Cause.APPLICATION in report_only
+        named = covered or self in report_only
+        return Response.REPORT if self.optional and named else self.response
 
     def evidence(self, signals: Sequence[SignalSummary]) -> list[SignalSummary]:
         """The signals that fulfil the conditions; none unless all of them hold."""
@@ -188,6 +195,11 @@ class Diagnosis:
         return self.evidence[0]
 
     @property
+    def layer(self) -> Layer:
+        """The layer at fault. A file system is storage, though it is watched as a resource."""
+        return Layer.STORAGE if self.cause is Cause.FILESYSTEM_FAILED else self.signal.layer
+
+    @property
     def text(self) -> str:
         """The cause and its finding, in one sentence without a full stop."""
         return f"{self.cause.sentence}: {self.signal.reason}"[:1000]
@@ -199,7 +211,7 @@ class Diagnosis:
             group=group,
             resource=resource,
             cause=self.cause.value,
-            layer=self.signal.layer,
+            layer=self.layer,
             object=self.signal.object or self.signal.entity,
             response=self.response.value,
             reason=self.text,

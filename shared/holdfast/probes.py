@@ -138,7 +138,7 @@ class ProbeName(StrEnum):
         "A service address is on its interface, and the interface is up.")
     CONTAINER = ("container", "application", "monitor", _RESOURCE,
         "The resource's containers run, and pass their own health checks.")
-    FILESYSTEM = ("filesystem", "application", "monitor", _FILESYSTEM,
+    FILESYSTEM = ("filesystem", "application", "monitor recovery", _FILESYSTEM,
         "A file system is mounted, works, and has free space.")
     FOLDERS = ("folders", "application", "monitor", _RESOURCE,
         "Data folders are mounted from their volume.")

@@ -67,7 +67,8 @@ class ActionDone(msgspec.Struct, frozen=True):
     `slow`: a start lived, and was given up at its time-out. `ended`: how the process of a failed
     start or verify ended. `postponed`: a start in a guest could only wait. `screenshot`: the file
     that shows a guest's screen before its reset. `migrated_at`: when a migration paused the guest,
-    or a start resumed it, in monotonic seconds.
+    or a start resumed it, in monotonic seconds. `storage`: the failed file system that explains a
+    failed restart, and its signal.
     """
 
     number: int
@@ -85,6 +86,7 @@ class ActionDone(msgspec.Struct, frozen=True):
     postponed: bool = False
     screenshot: str = ""
     migrated_at: float | None = None
+    storage: tuple[str, SignalReceived] | None = None
 
 
 class StrayStopped(msgspec.Struct, frozen=True):

@@ -13,7 +13,7 @@ from holdfast.events.hands import (
 )
 from holdfast.events.health import HealthSignal
 from holdfast.probes import ProbeName
-from holdfast.recovery.core import arrivals, escalation, jobs, restart
+from holdfast.recovery.core import arrivals, causes, escalation, jobs, restart
 from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
 from holdfast.recovery.core.step import Step
@@ -110,6 +110,8 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         restart.escalate(
             step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="unknown"
         )
+    elif done.storage and step.now >= causes.restart_at(step.plan, step.state, *done.storage):
+        causes.respond(step, *done.storage)
     elif done.slow:
         # To begin anew takes as long again. Where no node is better, the decider gives it more.
         rule = Rule.START_TOO_SLOW

@@ -113,6 +113,22 @@ class Disk:
             "" if identity == known.identity else f"volume {self.volume} has been restarted since"
         )
 
+    def disconnected(self) -> str:
+        """The device, if its connection to the data path seems to have ended; else "".
+
+        This only explains a failure: in a container, a sound connection can look the same.
+        """
+        known = self._known()
+        if known is None or known.how == "disk":
+            return ""
+        if known.how == "file":
+            return "" if attaching.alive(known) else next(iter(loops(known.path)), known.path)
+        # The kernel names nbd-client for as long as the device is open, also after it has exited.
+        with unless_gone():
+            if Path(f"/proc/{known.pid}/cmdline").read_bytes():
+                return ""
+        return known.path
+
     def numbers(self) -> set[str]:
         """`major:minor` of the device, if it is attached. Raises Problem."""
         return {(_BLOCKS / Path(one).name / "dev").read_text().strip() for one in self._devices()}

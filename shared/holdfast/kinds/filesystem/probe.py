@@ -55,7 +55,15 @@ def _left(task: Task) -> str:
 
 
 def inspect(task: Task) -> tuple[Answer, str]:
-    """Whether it works: it may hang for as long as its disk does. Raises Problem, OSError."""
+    """Whether the file system works, and why not. This may hang for as long as its disk does.
+    Raises Problem, OSError."""
+    answer, why = _inspect(task)
+    if answer is Answer.FAILED and task.volume and (device := Disk(task).disconnected()):
+        return answer, f"{device} has lost its connection to volume {task.volume}, so {why}"
+    return answer, why
+
+
+def _inspect(task: Task) -> tuple[Answer, str]:
     if not (found := origin.find(task)):
         return Answer.GONE, f"{task.mountpoint} was unmounted"
     there, note = found[0], notes.read(task)

@@ -16,6 +16,7 @@ from holdfast.findings.finding import Finding
 from holdfast.local.rehearsing import in_rehearsal
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell import rehearsals
+from holdfast.monitor.shell.detached import VolumeDevices
 from holdfast.monitor.shell.probes.base import Report, Unsupported, require_own_kernel
 from holdfast.monitor.shell.probes.inspecting import MAX_FINDINGS, InspectingProbe
 from holdfast.probes import ProbeName
@@ -44,6 +45,7 @@ class KernelLogProbe:
         self._recent: dict[str, tuple[float, Finding]] = {}
         self._log = -1
         self._rehearsed = rehearsals.Devices()
+        self._interval, self._volumes = interval, VolumeDevices()
         self._inspecting = InspectingProbe(
             subject=subject, inspect=self._inspect, interval=self._lasts / 5, deadline=3600.0
         )
@@ -67,13 +69,17 @@ class KernelLogProbe:
         await asyncio.sleep(PAUSE)
         now = clock.monotonic()
         self._recent = {k: one for k, one in self._recent.items() if now - one[0] < self._lasts}
-        rehearsed = self._rehearsed.names()
+        expected = self._rehearsed.names() | self._volumes.detached()
+        for name in expected:
+            self._recent.pop(name, None)
         for one in kernel_log.findings(self._read()):
-            if one.object in rehearsed or in_rehearsal(one.object):
+            if one.object in expected or in_rehearsal(one.object):
                 continue
             of_memory = kernel_log.OUT_OF_MEMORY in one.measurements
             if one.state is not Health.OK and of_memory == (self.subject.probe == ProbeName.OOM):
                 self._remember(one, now)
+        of_volumes = self._recent.keys() & self._volumes.attached.keys()
+        self._inspecting.interval = self._interval if of_volumes else self._lasts / 5
         try:
             asyncio.get_running_loop().add_reader(self._log, self._readable)
         except PermissionError as error:  # /dev/null stands in for the log

@@ -33,6 +33,7 @@ from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups import reports
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.recheck import Recheck
+from holdfast.recovery.shell.groups.storage import StorageBelow
 from holdfast.recovery.shell.groups.strays import Sweeper
 from holdfast.recovery.shell.journal import Journal, JournalError
 from holdfast.recovery.shell.readiness import ability
@@ -132,6 +133,7 @@ class Actor:
         self.readiness = Readiness(plan, lambda: self.state, changed, executor.processes)
         self.sweeper = Sweeper(plan, lambda: self.state, executor, inputs.send, users)
         self._recheck = Recheck(plan, emitter.emit)
+        self._storage = StorageBelow(plan, emitter.emit)
         self._watched: tuple[object, list[WatchedResource]] = None, []
         self._reported: tuple[object, GroupReport] | None = None
         self.signals: tuple[SignalSummary, ...] = ()
@@ -170,7 +172,10 @@ class Actor:
             self._inputs.send(event)
 
     async def confirmed(self, signal: SignalSummary) -> SignalReceived | None:
-        """The input for a failed signal; None if it restarts nothing, or its check passes again."""
+        """The input for a failed signal; None if it restarts nothing, or its check passes again.
+
+        If a file system below the resource has failed, the input is about that file system.
+        """
         name = failed_resource(self.plan, self.state, signal)
         if name is None or name not in self.plan.resources:
             return None
@@ -180,8 +185,15 @@ class Actor:
         received = SignalReceived(signal, signals=self.signals)
         if clock.monotonic() < causes.restart_at(self.plan, self.state, name, received):
             return received  # a recheck would only add to the resource's load
+        if name in self._storage.asking:
+            return None
         if not await self._recheck.confirms(name, self.state.epoch, signal):
             return None
+        below = await self._storage.failure(
+            name, self.state, self.signals, signal.incident, signal.event
+        )
+        if below is not None:
+            return SignalReceived(below[1], signals=self.signals)
         if sending and self._executor.transfer is None:
             return None  # the recheck may have met the guest's pause
         ended = self._executor.ended(name, signal.instance)
@@ -381,6 +393,12 @@ class Actor:
         except Exception as error:
             _log.exception("group %s: %s of %s", action.group, action.verb, action.resource)
             done = ActionDone(number=action.number, ok=False, took=0.0, reason=f"defect: {error!r}")
+        if not done.ok and job is not None and job.kind == "recover" and action.verb != "stop":
+            below = await self._storage.failure(
+                job.resource, self.state, self.signals, job.incident, job.root
+            )
+            if below is not None:
+                done = replace(done, storage=(below[0], SignalReceived(below[1], "", self.signals)))
         self.send(replace(done, number=action.number))
 
     async def _give_up_action(self) -> None:

@@ -106,22 +106,28 @@ class AttachmentStore:
 
 def served_paths() -> set[str]:
     """The devices and files in the usual places through which this host attaches data paths."""
+    return set(attached_at()) | rehearsed_paths()
+
+
+def attached_at() -> dict[str, int]:
+    """Those of them that show volumes, each with the time of its note in nanoseconds. A device
+    that was attached anew has another time."""
     notes = (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json"))
-    return _paths(notes) | rehearsed_paths()
+    return _paths(notes)
 
 
 def rehearsed_paths() -> set[str]:
     """Those of them that show the views of rehearsals."""
-    return _paths(rehearsing.FOLDER.glob("*/devices/.*.json"))
+    return set(_paths(rehearsing.FOLDER.glob("*/devices/.*.json")))
 
 
-def _paths(notes: Iterable[Path]) -> set[str]:
-    found = set()
+def _paths(notes: Iterable[Path]) -> dict[str, int]:
+    found = {}
     for note in notes:
         with suppress(OSError, msgspec.DecodeError):
             attachment = msgspec.json.decode(note.read_bytes(), type=Attachment)
             if attachment.how != "disk":
-                found.add(attachment.path)
+                found[attachment.path] = note.stat().st_mtime_ns
     return found
 
 
