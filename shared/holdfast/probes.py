@@ -262,6 +262,8 @@ class ProbeName(StrEnum):
         "A voter's nats-server keeps its replicas of the records and the events.")
     ROUTES = ("routes", "network", "failover_decider", _LATENT,
         "A voter reaches the voters that the others reach, also with large packets.")
+    PORTS = ("ports", "network", "failover_decider", _LATENT,
+        "The other places reach the ports that a failover or a rescue needs on this one.")
 
     # Holdfast's own services and files
     HANDS = ("hands", "host_os", "failover_decider", _STEP,

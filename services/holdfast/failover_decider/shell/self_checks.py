@@ -13,6 +13,7 @@ from holdfast.bus.bus import BusError
 from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.state import State
+from holdfast.failover_decider.shell import port_trials
 from holdfast.failover_decider.shell.bus_store import BusStore
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.fence_agents import program, secret_file
@@ -25,6 +26,8 @@ from holdfast.service import Runtime
 from holdfast.wire import Terms
 
 EVERY, WHILE_WRONG = 10.0, 1.0
+PORTS_EVERY, PORTS_WHILE_WRONG = 20.0, 8.0
+"""A firewall may log each knock, and ban a machine that knocks too often."""
 LASTS = 15.0
 """Seconds that a server has for a restart, and the other voters for their own checks."""
 REPEATED_EVERY = 90.0
@@ -55,7 +58,9 @@ class SelfChecks:
         if rt.place not in rt.cluster.nodes:  # a host has a monitor for that
             checks[ProbeName.FILES] = lambda: asyncio.to_thread(self._files.problem)
         for probe, check in checks.items():
-            rt.spawn(self._run(probe, check), probe)
+            rt.spawn(self._run(probe, check, EVERY, WHILE_WRONG), probe)
+        ports = self._run(ProbeName.PORTS, self._ports, PORTS_EVERY, PORTS_WHILE_WRONG)
+        rt.spawn(ports, ProbeName.PORTS)
 
     def notice(self) -> str:
         """All problems. The leader's own fence devices are in its status already."""
@@ -64,7 +69,9 @@ class SelfChecks:
         fences = [] if state.leading else [f"{one}; check that device" for one in devices if one]
         return ". ".join(filter(None, [*self._problems.values(), *fences]))
 
-    async def _run(self, probe: ProbeName, check: Callable[[], Awaitable[str]]) -> None:
+    async def _run(
+        self, probe: ProbeName, check: Callable[[], Awaitable[str]], every: float, again: float
+    ) -> None:
         """While the bus does not answer, the last result stands."""
         since = reported = 0.0
         while True:
@@ -77,7 +84,10 @@ class SelfChecks:
                 if problem != before or (problem and now - reported >= REPEATED_EVERY):
                     reported = now
                     self._signal(probe, problem, before)
-            await asyncio.sleep(ticks.until(WHILE_WRONG if since else EVERY))
+            await asyncio.sleep(ticks.until(again if since else every))
+
+    async def _ports(self) -> str:
+        return await port_trials.problem(self._rt, leading=self._state().leading)
 
     async def _routes(self) -> str:
         place, replies = self._rt.place, await self._voter.ask_others(padded=True)
