@@ -81,6 +81,7 @@ nav:
           - docs/health.md
           - docs/web.md
           - docs/channels.md
+          - docs/fence-agents.md
           - docs/rules.md
           - docs/probes.md
           - docs/causes.md

@@ -2,7 +2,16 @@
 
 from pathlib import Path
 
-from docs.generate import causes, commands, configuration, events, metrics, probes, rules
+from docs.generate import (
+    causes,
+    commands,
+    configuration,
+    events,
+    fence_agents,
+    metrics,
+    probes,
+    rules,
+)
 
 DOCS = Path(__file__).parents[1]
 
@@ -12,4 +21,5 @@ configuration.write(DOCS)
 (DOCS / "probes.md").write_text(probes.page(), encoding="utf-8")
 (DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")
 (DOCS / "causes.md").write_text(causes.page(), encoding="utf-8")
+(DOCS / "fence-agents.md").write_text(fence_agents.page(), encoding="utf-8")
 (DOCS / "rules.md").write_text(rules.page(), encoding="utf-8")

@@ -93,6 +93,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "management board for its sensors. Blanks and quotes around a "
         'value are not part of it: quote one that ends with a blank: `password="..."`',
         "timeout": "time limit for one run of the agent",
+        "accept_unproven_off": "`true` uses an agent whose `off` is "
+        "[no proof](fencing.md#agents-whose-off-is-no-proof), at the risk that a group runs twice",
     },
     "Watchdog": {
         "device": "a character device, e.g. of `softdog` or the machine's own",

@@ -11,8 +11,9 @@ from holdfast import clock
 from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.core.messages import CheckDevices, FenceDone, RunFence
 from holdfast.failover_decider.core.state import Cause, Fencing, Suspicion, initial
-from holdfast.failover_decider.shell.fence_agent import fence
+from holdfast.failover_decider.shell.fence_agent import check_each, fence
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
+from holdfast.fence_agents.check import check_devices
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING, cluster
 from tests.support.waiting import advance_loop, gone, until
@@ -78,6 +79,45 @@ async def test_off_is_proven_by_status(tmp_path: Path) -> None:
     actions = [line for line in switch.told() if line.startswith("action=")]
     assert actions == ["action=metadata", "action=off", "action=status"]
     assert "plug=7" in switch.told()
+
+
+def switch_named(folder: Path, name: str) -> Switch:
+    """A switch whose metadata has the name of a known agent, as that of a wrapper has."""
+    (folder / name).mkdir()
+    switch = Switch(folder / name)
+    parameters = '<parameter name="network_fencing"/></parameters>'
+    metadata = METADATA.replace("fence_switch", name).replace("</parameters>", parameters)
+    (folder / name / "metadata.xml").write_text(metadata)
+    return switch
+
+
+@pytest.mark.parametrize("name", ["fence_sbd", "fence_aws_vpc_net", "fence_azure_arm"])
+async def test_an_agent_without_proof_is_run_only_if_the_risk_is_accepted(
+    tmp_path: Path, name: str
+) -> None:
+    switch, secrets = switch_named(tmp_path, name), tmp_path / "secrets"
+    secrets.write_text("network_fencing=1\n" if name == "fence_azure_arm" else "password=x\n")
+    secrets.chmod(0o600)
+    device = switch.device(secret_file=str(secrets))
+    for action in ("status", "off"):
+        result = await fence("alpha", "b", node(device), action)
+        assert result.outcome == "failed"
+        assert "accept_unproven_off" in result.detail
+    ((_, checked),) = await check_each("alpha", "b", node(device))
+    assert checked.outcome == "failed"
+    assert switch.told() == ["action=metadata"]
+    (note,) = (await check_devices(replace(cluster(), nodes={"alpha": node(device)}))).notes
+    assert "gives no proof" in note
+    accepted = node(replace(device, accept_unproven_off=True))
+    assert (await fence("alpha", "b", accepted, "off")).outcome == "off"
+
+
+async def test_a_level_with_an_agent_without_proof_is_passed_over_whole(tmp_path: Path) -> None:
+    names = ("fence_apc", "fence_sbd", "fence_ipmilan")
+    switches = [switch_named(tmp_path, name) for name in names]
+    devices = [switch.device(level=n) for switch, n in zip(switches, (1, 1, 2), strict=True)]
+    assert (await fence("alpha", "b", node(*devices), "off")).outcome == "off"
+    assert [switch.state.read_text().strip() for switch in switches] == ["on", "on", "off"]
 
 
 async def test_status_looks_and_touches_nothing(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ A place without `machine` is a machine of its own, under its own name.
 from collections.abc import Collection, Iterator
 
 from holdfast.config import hypervisor_agents
-from holdfast.config.hypervisor_agents import Confirmation
+from holdfast.config.agent_table import Confirmation, why_no_proof
 from holdfast.config.model import ClusterFile, Node
 from holdfast.config.problem import Problem
 from holdfast.structs import replace
@@ -84,6 +84,18 @@ def unprovable(cluster: ClusterFile, node: str) -> str:
     )
 
 
+def without_proof(cluster: ClusterFile, node: str) -> str:
+    """Say why no fence device of the node counts, if it has some and no watchdog stands in."""
+    config = cluster.nodes[node]
+    if config.watchdog is not None and watchdog_proves(cluster, node):
+        return ""
+    levels = hypervisor_agents.levels(config)
+    reasons = [next(filter(None, map(why_no_proof, level)), "") for level in levels]
+    if not reasons or not all(reasons):
+        return ""
+    return f"nothing could prove {node} off, since {reasons[0]}"
+
+
 def without_majority(cluster: ClusterFile, lost: list[str]) -> str:
     """That the voters have no majority without these places; empty if they have one."""
     for voters in cluster.cluster.voter_lists():
@@ -120,10 +132,17 @@ def risks(cluster: ClusterFile, node: str, *, detected: bool = False) -> Iterato
             yield f"{also}: keep hibernation disabled for {node}, and {ACCEPT}"
 
 
+def unused_devices(cluster: ClusterFile, node: str) -> Iterator[str]:
+    """Name the fence devices of the node whose "off" does not count, one sentence each."""
+    for reason in dict.fromkeys(filter(None, map(why_no_proof, cluster.nodes[node].fence))):
+        yield f"a level of the fence devices of {node} gives no proof and is not used: {reason}"
+
+
 def weaknesses(cluster: ClusterFile, detected: Collection[str] = ()) -> Iterator[str]:
     """For `config check`, one sentence each. `detected`: nodes known to be virtual machines."""
     for name, node in cluster.nodes.items():
         yield from risks(cluster, name, detected=name in detected)
+        yield from unused_devices(cluster, name)
         for level in hypervisor_agents.too_small(node):
             yield (
                 f"the level of {name} with {level[0].agent} is not used, since it leaves a "

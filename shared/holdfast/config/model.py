@@ -143,6 +143,8 @@ class FenceDevice(Section, frozen=True, kw_only=True):
     options: dict[str, str] = {}
     secret_file: str | None = None
     timeout: Positive = 20.0
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    accept_unproven_off: bool | UnsetType = UNSET
 
 
 class Watchdog(Section, frozen=True, kw_only=True):

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from holdfast.config.agent_table import why_no_proof
 from holdfast.config.model import ClusterFile, FenceDevice
 from holdfast.config.problem import Problem
 from holdfast.fence_agents import options, program, secret_file
@@ -13,7 +14,8 @@ from holdfast.fence_agents.metadata import FenceError
 class Checked:
     """What was found. `unchecked` are the agents that are not installed here.
 
-    `notes` tell how lines of secret files were read that could be meant in another way.
+    `notes` tell how lines of secret files were read that could be meant in another way, and
+    name the devices whose secret file or metadata shows that they give no proof.
     """
 
     problems: list[Problem] = field(default_factory=list)
@@ -34,7 +36,7 @@ async def check_devices(cluster: ClusterFile) -> Checked:
                 if device.agent not in found.unchecked:
                     found.unchecked.append(device.agent)
                 continue
-            found.problems.extend(await _check(path, device, key, secrets))
+            found.problems.extend(await _check(path, device, key, secrets, found.notes))
     return found
 
 
@@ -53,10 +55,13 @@ def _secrets(device: FenceDevice, key: str, found: Checked) -> dict[str, str] | 
 
 
 async def _check(
-    path: Path, device: FenceDevice, key: str, secrets: dict[str, str] | None
+    path: Path, device: FenceDevice, key: str, secrets: dict[str, str] | None, notes: list[str]
 ) -> list[Problem]:
     try:
         agent = await program.describe(path)
     except FenceError as error:
         return [Problem(key=f"{key}.agent", problem=error.problem, cure=error.cure)]
+    # What the cluster file alone shows is among its weaknesses already.
+    if not why_no_proof(device) and (why := why_no_proof(device, secrets or (), agent.name)):
+        notes.append(f"{key} gives no proof and is not used: {why}")
     return options.problems(agent, device, key, secrets)

@@ -11,12 +11,15 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.config.agent_table import AGENTS as AGENT_TABLE
+from holdfast.config.agent_table import NO_PROOF_WITH, Verdict, deciding_options
 from holdfast.config.load import load
 from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.fence_agents import options, program
 from holdfast.fence_agents.check import Checked, check_devices
 from holdfast.fence_agents.metadata import OLD_NAMES, FenceError
+from holdfast.structs import replace
 from tests.support.documents import ROOT
 from tests.support.nats import free_ports
 from tests.support.waiting import until
@@ -36,6 +39,11 @@ NO_POWER = {
 NO_STATUS = {
     "fence_heuristics_ping", "fence_kdump", "fence_ovh", "fence_rcd_serial", "fence_watchdog",
 }  # fmt: skip
+
+
+def _upstream(path: Path) -> bool:
+    """fence_watchdog comes with Pacemaker."""
+    return path.name != "fence_watchdog"
 
 
 def node(*devices: FenceDevice) -> Node:
@@ -69,11 +77,23 @@ async def test_the_metadata_of_every_installed_agent_is_understood() -> None:
         assert told["f.options.action"] == "`action` is not an option"
         if "f.agent" in told:
             refused[path.name] = told["f.agent"]
+    verdicts = {path.name: AGENT_TABLE[path.name].verdict for path in AGENTS if _upstream(path)}
+    ruled_out = {name for name, verdict in verdicts.items() if verdict is Verdict.REFUSED}
+    assert ruled_out == (refused.keys() | NO_AGENT) & verdicts.keys()
     for name in NO_POWER & {path.name for path in AGENTS}:
         assert "not from power" in refused.pop(name)
     for name in NO_STATUS & {path.name for path in AGENTS}:
         assert "has no action" in refused.pop(name)
-    assert refused == {}, "these can switch a node off and should be usable"
+    assert refused == {}, "a cluster file may name these"
+
+
+@needs_agents
+@pytest.mark.parametrize(("name", "option"), NO_PROOF_WITH)
+async def test_every_spelling_of_an_option_that_ends_the_proof_is_known(name, option) -> None:
+    agent = await program.describe(program.find(name))
+    spellings = [given for given in agent.parameters if agent.known_as(given) == option]
+    assert spellings
+    assert deciding_options(name, agent.parameters) == spellings
 
 
 @needs_agents
@@ -160,7 +180,8 @@ async def test_fence_dummy_end_to_end(tmp_path: Path) -> None:
         FenceDevice(agent="fence_dummy", level=1, options={"status_file": str(switch)})
         for switch in switches
     ]
-    both = node(*devices)
+    assert (await fence("alpha", "b", node(*devices), "off")).outcome == "failed"
+    both = node(*(replace(device, accept_unproven_off=True) for device in devices))
     assert (await fence("alpha", "b", both, "status")).outcome == "on"
     switches[0].write_text("off")
     assert (await fence("alpha", "b", both, "status")).outcome == "on", "one of two supplies"

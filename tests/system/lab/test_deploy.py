@@ -88,7 +88,8 @@ def before_recovery(machine, command):
 
 def test_the_install_page_leads_to_a_protected_service(tmp_path, software):
     page = blocks(DOCS / "packages.md", "text")[0].replace("\\\n", "").replace("10.0.0.", "10.9.0.")
-    commands = re.sub(r"(\w+)=fence_\S+", r"\1=fence_dummy,status_file=/run/\1", page).splitlines()
+    dummy = r"\1=fence_dummy,status_file=/run/\1,accept_unproven_off=true"
+    commands = re.sub(r"(\w+)=fence_\S+", dummy, page).splitlines()
     assert len(commands) <= 8
     (tmp_path / "wheels").symlink_to(software.preinstalled(software.present()))
     with site(tmp_path, software, *PLACES) as (desk, alpha, beta, witness):

@@ -14,6 +14,7 @@ from holdfast.bus.certificates import CURE, ending
 from holdfast.client.connection import state_folder
 from holdfast.client.terminal import Console, report, warn
 from holdfast.config.load import in_order, load, read
+from holdfast.config.machines import unused_devices
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies, validation
@@ -77,7 +78,9 @@ def init(
         for place in places:
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
-        _name_shut_out(console, out, load(out / "cluster.toml"))
+        cluster = load(out / "cluster.toml")
+        _name_shut_out(console, out, cluster)
+        _warn_of_unused_devices(cluster)
         found = out.absolute() == state_folder(None)
         deploy = "holdfast deploy" if found else f"holdfast deploy --state {shlex.quote(str(out))}"
         console.print(Text(f"Next: `{deploy}`, or `holdfast join BUNDLE` on each place"))
@@ -91,6 +94,7 @@ def init(
     for path in made:
         console.print(Text(f"made {path}"))
     _name_shut_out(console, out, cluster)
+    _warn_of_unused_devices(cluster)
     if renew:
         console.print(
             Text(
@@ -104,6 +108,12 @@ def init(
     for name in (*cluster.places(), *PEOPLE, "ca"):
         warn_of_ends(out / name)
     return exit_code(0, changed=bool(made))
+
+
+def _warn_of_unused_devices(cluster: ClusterFile) -> None:
+    for node in cluster.nodes:
+        for sentence in unused_devices(cluster, node):
+            warn(sentence)
 
 
 def _contents(out: Path) -> list[bytes]:

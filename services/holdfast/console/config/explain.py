@@ -12,6 +12,7 @@ import msgspec
 
 from holdfast import checks
 from holdfast.config import hypervisor_agents, machines
+from holdfast.config.agent_table import why_no_proof
 from holdfast.config.capacity import place
 from holdfast.config.model import ClusterFile, Node
 from holdfast.config.ordering import starting_order
@@ -127,10 +128,14 @@ def _proof(cluster: ClusterFile, name: str) -> list[str]:
     found, node = [], cluster.nodes[name]
     for level in hypervisor_agents.levels(node):
         agents = " and ".join(device.agent.rpartition("/")[2] for device in level)
-        found.append(f"{agents} switches it off" if len(level) == 1 else f"{agents}, all of them")
+        if not any(map(why_no_proof, level)):
+            alone = len(level) == 1
+            found.append(f"{agents} switches it off" if alone else f"{agents}, all of them")
     ttl = spelled(PROFILES[cluster.cluster.profile.value].ttl)
     if node.watchdog is not None and machines.watchdog_proves(cluster, name):
         found.append(f"its watchdog resets it, {ttl} after it was heard last")
+    if machines.without_proof(cluster, name):
+        found.append("nothing: its groups wait for `holdfast fence confirm`")
     if not found:
         found.append(
             f"nothing: {ttl} of silence counts as off, so its groups may briefly run twice"
@@ -236,8 +241,11 @@ def _losses(cluster: ClusterFile) -> list[Loss]:
     for case, lost in cases.items():
         left = [voter for voter in cluster.cluster.voters if voter not in lost]
         kept = {group: node for group, node in homes.items() if node and node not in lost}
-        unproven = case != lost[0] and any(
-            machines.unprovable(cluster, node) for node in lost if node in cluster.nodes
+        unproven = any(
+            machines.without_proof(cluster, node)
+            or (case != lost[0] and machines.unprovable(cluster, node))
+            for node in lost
+            if node in cluster.nodes
         )
         after = place(cluster, kept, lost)
         majority = len(left) > len(cluster.cluster.voters) // 2

@@ -21,6 +21,7 @@ SINCE = {
     "triggers": "1.0.0",
     "host_name": "1.0.0",
     "handshake": "1.0.0",
+    "accept_unproven_off": "1.1.0",
     "client_ports": "1.1.0",
 }
 """By key, or by kind of check: the first version that knows it."""
@@ -49,7 +50,8 @@ def _used(cluster: ClusterFile) -> list[str]:
     """In the order of `SINCE`."""
     groups = cluster.groups.values()
     guests = (r for one in groups for r in one.resources.values() if isinstance(r, VmResource))
-    tables = [cluster.cluster, *groups, *guests]
+    devices = (device for node in cluster.nodes.values() for device in node.fence)
+    tables = [cluster.cluster, *groups, *guests, *devices]
     unset = msgspec.UNSET
     used = {key for key in SINCE for one in tables if getattr(one, key, unset) is not unset}
     for resource in (r for one in groups for r in one.resources.values()):

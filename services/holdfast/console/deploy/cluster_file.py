@@ -163,6 +163,12 @@ def _device(given: str) -> dict[str, Any]:
     for key, value in (pair(one, "--fence", _FENCE) for one in options):
         if key in ("plug", "secret_file"):
             device[key] = value
+        elif key == "accept_unproven_off":
+            if value not in ("true", "false"):
+                raise HoldfastError(
+                    "is not true or false", place=f"--fence {key}", cure="write true or false"
+                )
+            device[key] = value == "true"
         elif any(word in key.lower() for word in _SECRET) and not key.endswith("_script"):
             raise HoldfastError(
                 "other users can read a command line",

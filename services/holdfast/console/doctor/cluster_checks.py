@@ -7,6 +7,7 @@ from holdfast.client import rehearsals
 from holdfast.client.findings import findings
 from holdfast.config import machines
 from holdfast.config.addresses import same
+from holdfast.config.agent_table import why_no_proof
 from holdfast.config.model import FenceDevice, LogChannel, Node
 from holdfast.console.deploy import preflight
 from holdfast.console.deploy.machine import unit_name
@@ -225,9 +226,12 @@ def fence_power(evidence: Evidence) -> Iterator[Verdict]:
         yield _NO_FILE
         return
     for name, node in cluster.nodes.items():
-        levels = node.fence_levels()
+        levels = [level for level in node.fence_levels() if not any(map(why_no_proof, level))]
         if node.watchdog is not None and machines.watchdog_proves(cluster, name):
             yield Verdict("pass", "its watchdog covers a loss of power", place=name)
+        elif why := machines.without_proof(cluster, name):
+            problem, _, cure = why.partition(": ")
+            yield Verdict("fail", problem, cure, name)
         elif not levels:
             text = "nothing proves it off, so a frozen host may run a group twice"
             yield Verdict("warn", text, "add a fence device or a watchdog", name)

@@ -9,7 +9,8 @@ from typing import Any
 
 import msgspec
 
-from holdfast.config.model import ClusterFile
+from holdfast.config.agent_table import deciding_options
+from holdfast.config.model import ClusterFile, FenceDevice
 from holdfast.errors import HoldfastError
 from holdfast.events import event_name
 from holdfast.failover_decider.core import messages
@@ -101,11 +102,17 @@ def without_secrets(state: State) -> State:
 
 
 def without_options(cluster: ClusterFile) -> ClusterFile:
-    """The cluster file without those: they may be secret, and no rule reads them."""
+    """Return the cluster file without the options of fence devices and other possible secrets.
+
+    The rules only ask whether an option is present that ends an agent's proof, so its name stays.
+    """
+
+    def stripped(device: FenceDevice) -> FenceDevice:
+        kept = dict.fromkeys(deciding_options(device.agent, device.options), "")
+        return msgspec.structs.replace(device, options=kept)
+
     nodes = {
-        name: msgspec.structs.replace(
-            node, fence=[msgspec.structs.replace(device, options={}) for device in node.fence]
-        )
+        name: msgspec.structs.replace(node, fence=[stripped(device) for device in node.fence])
         for name, node in cluster.nodes.items()
     }
     notifications = cluster.notifications.without_secrets()

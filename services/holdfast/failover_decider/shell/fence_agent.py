@@ -4,7 +4,7 @@ What makes it safe: every key is checked against the agent's metadata before use
 when `status` of every device of the level says off after every `off`, and `status` alone only when
 it says so in words (`holdfast.fence_agents.program`); a time-out is a failure; and before each step
 it is asked again whether the order still stands. The `off` of an agent for virtual machines is
-confirmed as `holdfast.config.hypervisor_agents` says.
+confirmed as `holdfast.config.agent_table` says, and an agent that gives no proof is never run.
 """
 
 import contextlib
@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
 
+from holdfast.config.agent_table import why_no_proof
 from holdfast.config.hypervisor_agents import (
     Confirmation,
     asks_libvirt,
@@ -160,8 +161,11 @@ class _Level:
     async def off(self) -> FenceResult:
         """All are switched off, and only then each is looked at.
 
-        Hypervisors come first: no machine loses its power for a level that cannot succeed.
+        Every device is checked beforehand, and hypervisors come first, so that no machine loses
+        its power for a level that cannot succeed.
         """
+        for device in self._devices:
+            await self._prepared(device)
         if refusal := await self._end_guests():
             return refusal
         for device in (one for one in self._devices if not asks_libvirt(one)):
@@ -323,6 +327,8 @@ class _Level:
             first = found[0]
             problem = f"{first.key}: {first.problem} ({first.cure})"
             raise FenceError(problem, place=device.agent, cure=first.cure)
+        if why := why_no_proof(device, secrets, agent.name):
+            raise FenceError(f"no proof, since {why}", place=device.agent, cure=why)
         if not self._stands():
             raise FenceError(
                 f"the order for boot {self._boot} has expired",

@@ -8,6 +8,8 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any, Literal
 
+from holdfast.config.agent_table import why_no_proof
+from holdfast.config.hypervisor_agents import levels
 from holdfast.config.machines import devices_outlive
 from holdfast.config.model import ClusterFile
 from holdfast.events import Draft
@@ -285,14 +287,17 @@ class World:
         place, host = self.places.get(name), self.hosts[run.node]
         if place is None:
             return
-        if run.action == "off" and host.boot == run.boot:
+        config = place.state.cluster.nodes[run.node]
+        unused = all(any(map(why_no_proof, level)) for level in levels(config))
+        if run.action == "off" and host.boot == run.boot and not unused:
             self.remove(run.node, silent=False)
         on = host.state != "off" and host.boot == run.boot
-        config = place.state.cluster.nodes[run.node]
         agent = config.fence[0].agent
         outcome: Literal["on", "off", "failed"] = "on" if on else "off"
         detail: str = outcome
-        if run.node in self.without_machine and not devices_outlive(config):
+        if unused:
+            outcome, detail = "failed", "its fence devices give no proof"
+        elif run.node in self.without_machine and not devices_outlive(config):
             outcome, detail = "failed", "its hypervisor is lost with the machine"
         self._feed(
             name,

@@ -152,7 +152,7 @@ def _lives(step: Step, view: NodeView, now: float) -> bool:
 
 
 def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
-    """Of a node that was heard after the answer; else the answer may have been right."""
+    """Judge the answers once the node was heard after them; else an `off` may have been right."""
     if step.now - known.answered_at < step.state.timing.suspect_after:
         return
     if not _lives(step, view, step.now):
@@ -173,7 +173,8 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
     alarm = known.alarm
     if bool(problem) != (alarm is not None):
         alarm = _signal(step, view, problem, alarm)
-    due = step.now + (AGAIN if problem else EVERY)
+    # If the devices changed after the question, the next one is due already.
+    due = known.due if known.due <= step.now else step.now + (AGAIN if problem else EVERY)
     lied = (*(one for one in kept if one not in off), *off)
     judged = DeviceCheck(due=due, lied=lied, problem=problem, alarm=alarm if problem else None)
     _keep(step, view.node, replace(judged, boot=known.boot))

@@ -21,6 +21,9 @@ def losses(state: State, now: float) -> dict[str, str]:
         for view in state.groups.values():
             if view.record.owner == node and (why := only_failed_standbys(state, view, now)):
                 without.setdefault(view.group, f"{view.group} may start nowhere else ({why})")
+        owns = any(view.record.owner == node for view in state.groups.values())
+        if owns and (why := machines.without_proof(state.cluster, node)):
+            without[""] = why  # it holds for all of the node's groups
         if without:
             found[node] = "; ".join(without.values())[:1000]
     for machine, places in machines.named(state.cluster).items():
