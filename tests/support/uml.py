@@ -119,11 +119,15 @@ def booted_by(folder: Path, text: str, *options: str, says: str = "console") -> 
 
 
 def launch(
-    init: Path, console: Path, *options: str, processor: int | None = None
+    init: Path,
+    console: Path,
+    *options: str,
+    processor: int | None = None,
+    program: str | Path = "linux.uml",
 ) -> "subprocess.Popen[bytes]":
     """Start a kernel whose first process is `init`. It keeps its own files beside `console`."""
     argv = [] if processor is None else ["taskset", "--cpu-list", str(processor)]
-    argv += ["linux.uml", "root=/dev/root", "rootfstype=hostfs", "rootflags=/", f"init={init}"]
+    argv += [str(program), "root=/dev/root", "rootfstype=hostfs", "rootflags=/", f"init={init}"]
     with console.open("wb") as file:
         return subprocess.Popen(
             [*argv, "quiet", "con=null", "con0=fd:0,fd:1", *options],

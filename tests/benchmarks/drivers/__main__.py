@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import json
 import re
+import shlex
 import statistics
 import tempfile
 import time
@@ -12,10 +13,12 @@ from pathlib import Path
 
 from tests.benchmarks.drivers import pgbench
 from tests.benchmarks.machine import facts
+from tests.support.documents import ROOT
 from tests.system.lab import storages
 from tests.system.lab.cluster import KEPT
 from tests.system.lab.machines import SAN
-from tests.system.lab.shop import opened
+from tests.system.lab.shop import all_well, opened
+from tests.system.whole.kernels import kernel
 
 BASE = "DRBD C"
 LOSSY = storages.drbd("A")
@@ -26,13 +29,16 @@ KINDS = {
     "iSCSI": storages.ISCSI,
     "NFS 4.1": storages.nfs(4.1),
 }
+COMMIT = "4 KiB and fdatasync"
 LOADS = {
     "4 KiB synchronous, depth 1": "--rw=randwrite --bs=4k --sync=dsync --iodepth=1",
     "4 KiB synchronous, depth 32": "--rw=randwrite --bs=4k --sync=dsync --iodepth=32",
-    "4 KiB and fdatasync": "--rw=randwrite --bs=4k --fdatasync=1 --ioengine=psync",
+    COMMIT: "--rw=randwrite --bs=4k --fdatasync=1 --ioengine=psync",
     "128 KiB sequential": "--rw=write --bs=128k --iodepth=1",
 }
 RESYNC, FAILOVER = "resync of 12 MiB", "power cut to first write"
+DATA_PATH = ("blocks", "data_path", "disk", "engine", "nbd")
+"""The folders of storage_replication that `--against` replaces."""
 FILL = "dd if=/dev/urandom of=load bs=1M count=12 conv=fsync,notrunc"
 FIO = (
     "fio --filename=load --direct=1 --ioengine=libaio --time_based --runtime=2 --output-format=json"
@@ -72,15 +78,20 @@ protocol C: higher is better.
 pgbench runs `simple-update` with prepared statements at scale 1. Rates are the median and the
 range of {runs} runs of {seconds} s. pgbench shares the host's processor with PostgreSQL, the driver
 and the cluster's services.
+
+Before that, fio writes to the same file system. Each figure is the time of a write with its flush,
+and its ratio to DRBD with protocol C: lower is better.
+
+{commits}
 """
 
 
-def writes(host, folder, runs):
+def writes(host, folder, runs, loads=tuple(LOADS)):
     """Seconds a write, by load."""
     host.run(f"pkill -STOP -f 'lab/writer[.]py'; cd {folder} && {FILL}")
     found = {}
-    for name, load in LOADS.items():
-        jobs = "--name=job --stonewall " * runs
+    for name in loads:
+        load, jobs = LOADS[name], "--name=job --stonewall " * runs
         host.run(f"cd {folder} && {FIO} {load} --output=/tmp/fio {jobs}", within=60 * runs)
         done = json.loads(host.run("cat /tmp/fio"))["jobs"]
         found[name] = 1 / statistics.median(job["write"]["iops"] for job in done)
@@ -141,15 +152,32 @@ def with_section(page: str, section: str) -> str:
 
 
 @contextlib.contextmanager
-def cluster(kind):
-    with tempfile.TemporaryDirectory() as folder, opened(Path(folder), kind) as shop:
+def cluster(kind, suite):
+    """A cluster on this storage, whose hosts boot the kernel of the Debian release `suite`."""
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        opened(Path(folder), kind, kernel=kernel(suite)) as shop,
+    ):
         yield shop
+
+
+def with_data_path(kind, commit):
+    """The same storage, served by the data path of an earlier commit."""
+    folders = " ".join(f"services/holdfast/storage_replication/{name}" for name in DATA_PATH)
+    archive = f"git -c safe.directory='*' archive {shlex.quote(commit)} {folders}"
+
+    def reach(host, storage):
+        # The host changes only its own overlay of the checkout.
+        host.run(f"set -o pipefail; cd {shlex.quote(str(ROOT))} && {archive} | tar -x")
+        kind.reach(host, storage)
+
+    return kind._replace(reach=reach)
 
 
 def writes_section(given: argparse.Namespace, about: str) -> str:
     found = {}
     for name in given.drivers:
-        with cluster(KINDS[name]) as shop:
+        with cluster(KINDS[name], given.kernel) as shop:
             if KINDS[name] is storages.REPLICATED:
                 found["nbdkit, one copy"] = floor(shop, given.runs)
             found[name] = measure(shop, given.runs)
@@ -162,11 +190,20 @@ def writes_section(given: argparse.Namespace, about: str) -> str:
 
 
 def pgbench_section(given: argparse.Namespace, about: str) -> str:
-    rates = {}
-    for name in given.drivers:
-        with cluster(pgbench.roomy(KINDS[name])) as shop:
-            rates[name] = pgbench.transactions(shop.settled()[0], given.runs, given.clients)
-        print(name, rates[name], flush=True)  # noqa: T201
+    kinds = {name: pgbench.roomy(KINDS[name]) for name in given.drivers}
+    if given.against:
+        earlier = with_data_path(pgbench.roomy(storages.REPLICATED), given.against)
+        kinds[f"Holdfast at {given.against}"] = earlier
+    times, rates = {}, {}
+    for name, kind in kinds.items():
+        with cluster(kind, given.kernel) as shop:
+            owner, _ = shop.settled()
+            times[name] = writes(owner, "/srv/orders", given.runs, [COMMIT])[COMMIT]
+            owner.run("rm /srv/orders/load")
+            rates[name] = pgbench.transactions(owner, given.runs, given.clients, given.seconds)
+            if not all_well(shop.cluster.until(lambda _: True, "answered")):
+                raise SystemExit(f"{name} lost a copy while it was measured:\n{shop.account()}")
+        print(name, times[name], rates[name], flush=True)  # noqa: T201
     rows = [
         [
             str(clients),
@@ -175,7 +212,10 @@ def pgbench_section(given: argparse.Namespace, about: str) -> str:
         for clients, base in rates[BASE].items()
     ]
     table = markdown(["clients", *rates], rows)
-    return PGBENCH.format(facts=about, table=table, runs=given.runs, seconds=pgbench.SECONDS)
+    commits = markdown(["", *times], [[COMMIT, *(cell(t, times[BASE]) for t in times.values())]])
+    return PGBENCH.format(
+        facts=about, table=table, commits=commits, runs=given.runs, seconds=given.seconds
+    )
 
 
 def main():
@@ -186,6 +226,9 @@ def main():
     add("--only", choices=sections, help="measure this section, and keep the page's other one")
     add("--drivers", nargs="+", choices=KINDS, default=KINDS, help=f"{BASE} is always measured")
     add("--clients", nargs="+", type=int, default=(1, 8), help="of pgbench (1 8)")
+    add("--seconds", type=int, default=30, help="of each run of pgbench (30)")
+    add("--kernel", choices=("trixie", "bookworm"), default="trixie", help="of the hosts (trixie)")
+    add("--against", metavar="COMMIT", help="in the section pgbench, also that commit's data path")
     add("--out", type=Path, default=Path("docs/benchmarks"))
     given = parser.parse_args()
     given.drivers = [name for name in KINDS if name == BASE or name in given.drivers]
@@ -193,6 +236,7 @@ def main():
     page = given.out / "drivers.md"
     machine = ", ".join(f"{key} {value}" for key, value in facts().items())
     about = f"{datetime.now(UTC):%Y-%m-%d}: {machine}"
+    about += f", kernel of the hosts {kernel(given.kernel).modules.name}"
     for name in [given.only] if given.only else sections:
         section = sections[name](given, about)
         page.write_text(with_section(page.read_text() if page.exists() else "", section))

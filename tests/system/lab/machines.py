@@ -21,6 +21,7 @@ import pytest
 from tests.support import lab
 from tests.support.uml import MODULES, Guest, launch
 from tests.system.lab.agent import PORT
+from tests.system.whole.kernels import Kernel
 
 HERE = Path(__file__).parent
 LAN, SAN, OTHER_SAN, OUT = NETWORKS = range(4)
@@ -50,6 +51,8 @@ class Machine:
 
     board_works = True
     """Whether its fence device answers."""
+    kernel: Kernel | None = None
+    """The kernel to boot in place of the one that is installed here."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         self.name, self.octet = name, octet
@@ -78,6 +81,9 @@ class Machine:
         given["PATH"] = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # what `need` found, it finds
         given["environment"] = sys.prefix
         given["first"] = "systemd_init.py" if self.systemd else "agent.py"
+        program = "linux.uml"
+        if self.kernel is not None:
+            program, given["modules"] = self.kernel.program, self.kernel.modules
         argv = [f"mem={self.memory >> 20}M", "ro", f"umid={self.name}", f"ubda={self._disk}"]
         # With hardware addresses of their own: a machine that boots again is found at once.
         wires = [(net, f"fe:fd:0:0:{net}:{self.octet}") for net in NETWORKS]
@@ -87,7 +93,9 @@ class Machine:
         processors = sorted(os.sched_getaffinity(0))
         processor = processors[self.octet % len(processors)]
         with lab.inside(self.namespace):
-            self._process = launch(HERE / "boot", console, *argv, processor=processor)
+            self._process = launch(
+                HERE / "boot", console, *argv, processor=processor, program=program
+            )
         self._guest = Guest(self._process, console)
         self._guest.seen("ready", within=BOOTS_WITHIN)
 

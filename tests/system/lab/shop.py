@@ -16,6 +16,7 @@ from tests.system.lab.ear import Ear
 from tests.system.lab.installed import InstalledCluster
 from tests.system.lab.machines import DISK, HERE_OCTET, LAN, OBSERVER, Machine, machines, need
 from tests.system.lab.storages import Storage
+from tests.system.whole.kernels import Kernel
 
 WRITER = Path(__file__).with_name("writer.py")
 MOVED_WITHIN = 180.0
@@ -143,6 +144,7 @@ def opened(
     *,
     systemd: bool = False,
     disk: int = DISK,
+    kernel: Kernel | None = None,
 ) -> Iterator[Shop]:
     """On this kind of storage, with these lines for its file system."""
     need(*kind.tools)
@@ -150,6 +152,7 @@ def opened(
     text = cluster_file.format(volume=kind.volume, more=files or (EXT4 if kind.disk else ""))
     with machines(folder, "alpha", "beta", "storage") as (alpha, beta, storage):
         alpha.disk = beta.disk = disk
+        alpha.kernel = beta.kernel = storage.kernel = kernel
         if kind.share:
             storage.boot()
             kind.share(storage)
