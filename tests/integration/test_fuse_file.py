@@ -111,7 +111,10 @@ def test_the_page_cache_of_its_file_system_is_bounded(path, tmp_path):
         number = mounted.root.stat().st_dev
         limit = Path(f"/sys/class/bdi/{os.major(number)}:{os.minor(number)}/max_bytes")
         found = int(limit.read_text()) if os.access(limit, os.W_OK) else None
+        share = int(limit.with_name("max_ratio").read_text())
         mounted.ok("stop")
     if found is None:
         pytest.skip("this kernel has no limit for one device")
-    assert found < 2 * tuning.MOST_DIRTY, "the kernel keeps it as a share of the free memory"
+    assert share >= tuning.LEAST_SHARE
+    if share > tuning.LEAST_SHARE:
+        assert found < 2 * tuning.MOST_DIRTY, "the kernel keeps it as a share of the free memory"

@@ -93,6 +93,18 @@ def recovery_tells_its_devices_from_those_of_others(path):
     attach.detach(store, ours)
 
 
+def a_large_host_keeps_a_useful_share_of_dirty_pages():
+    bdi = device.BLOCKS / "nbd0/bdi"
+    if not (bdi / "max_bytes").exists():  # before Linux 6.2
+        return
+    for host_gib, share in ((25, tuning.LEAST_SHARE), (1, 25)):
+        Path("/proc/sys/vm/dirty_bytes").write_text(str(host_gib << 30))
+        tuning.apply("/dev/nbd0")
+        assert int((bdi / "max_ratio").read_text()) == share
+        assert int((bdi / "strict_limit").read_text())
+        tuning.reset("/dev/nbd0")
+
+
 def way(path):
     store = AttachmentStore()
     done = attached(store, path)
@@ -120,6 +132,7 @@ def main():
         a_new_device_has_its_size_and_no_scheduler(path)
         recovery_repairs_a_mounted_device(path)
         recovery_tells_its_devices_from_those_of_others(path)
+        a_large_host_keeps_a_useful_share_of_dirty_pages()
         fuse_is_preferred_where_the_device_could_be_disconnected(path)
 
 

@@ -10,18 +10,24 @@ QUEUE = 32, 256
 """Requests, and KiB of each. A commit waits behind them, and by default they may hold 160 MiB."""
 MOST_DIRTY = 256 << 20
 """Bytes of the file system's page cache that an unmount or a `sync` has to write. Linux 6.2."""
+LEAST_SHARE = 5
+"""Per cent of the host's limit on dirty pages. The kernel keeps `MOST_DIRTY` as such a share, and
+applies it to each control group's own limit too. A smaller one slows a service with `MemoryMax`."""
 _USUAL_QUEUE = 128, 1280
 _BLOCKS = Path("/sys/block")
 
 
 def apply(device: str) -> None:
-    """After the device is attached."""
+    """Limit the queue and the dirty pages of a device that was just attached."""
     folder = _BLOCKS / Path(device).name
     _limit_requests(folder, *QUEUE)
     with contextlib.suppress(OSError):  # also refused if the host's own limit is lower
         (folder / "bdi/max_bytes").write_text(str(MOST_DIRTY))
         # Without a minimum, a device that was idle has to earn its share first.
         (folder / "bdi/min_bytes").write_text(str(MOST_DIRTY // 4))
+        if int((folder / "bdi/max_ratio").read_text()) < LEAST_SHARE:
+            (folder / "bdi/max_ratio").write_text(str(LEAST_SHARE))
+            (folder / "bdi/min_ratio").write_text(str(LEAST_SHARE // 4))
         (folder / "bdi/strict_limit").write_text("1")
 
 
