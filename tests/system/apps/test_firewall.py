@@ -37,6 +37,7 @@ def test_deploy_protect_status_and_doctor_name_the_closed_ports(tmp_path):
         needed = manual.packages(manual.command("packages.md", "apt-get install python3"))
         site.on_each(lambda place: place.install(*needed), site.places)
         site.beta.install("nftables")
+        site.beta.run("adduser --system --group past")  # as `prepare` does for every scenario
         site.beta.run(RULES % "22, 4222")
         site.init()
         deploy = manual.command("packages.md", "holdfast deploy wheels")
@@ -68,3 +69,7 @@ def test_deploy_protect_status_and_doctor_name_the_closed_ports(tmp_path):
         assert cure_of(line["cure"]) == cure_of(wrong)
         site.beta.run(cure_of(wrong))
         site.desk.status()
+
+        site.witness.cut_power()
+        site.desk.status(lambda now: now["wrong"] and "groups" in now)
+        assert "at TCP port" not in site.holdfast("doctor --json", code=1)
