@@ -12,12 +12,13 @@ from holdfast.events.fields import Health
 from holdfast.kinds.base import ActionFailed, Host, ResourceState, RunAction, Unable
 from holdfast.kinds.container import engine as engine_module
 from holdfast.kinds.container import watch
-from holdfast.kinds.container.kind import ContainerKind, make, missing
+from holdfast.kinds.container.kind import ContainerKind, make, missing, stray
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.local.stopping import end
 from tests.integration import test_kinds
 from tests.support.container_engine import IMAGE, OwnEngine, own_engine, possible
 from tests.support.kind_parts import Deception, Part
+from tests.support.strays import run
 from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
 
@@ -61,6 +62,15 @@ async def watched(engine: OwnEngine, name: str = "web") -> AsyncIterator[list[He
     await until(lambda: seen[-1:] == [Health.OK], within=30)
     yield seen
     await end(watching)
+
+
+async def test_a_stray_is_named_with_the_command_that_ends_it(engine: OwnEngine) -> None:
+    config = ContainerResource(name="stray", engine=str(engine.socket))
+    engine.make("stray", SLEEPS, HostConfig={"NetworkMode": "none"})
+    engine.act("start", "stray")
+    run(*await stray(config))
+    assert await stray(config) == []
+    assert not engine.runs("stray")
 
 
 async def test_it_starts_and_stops_twice(engine: OwnEngine) -> None:

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from holdfast.client.findings import findings
 from holdfast.events.ownership import DecisionMade, FenceStarted, GroupHeld
 from holdfast.events.policies import QuarantineBegan
 from holdfast.failover_decider.core.messages import PreflightDone
@@ -205,3 +206,13 @@ def test_a_node_that_is_not_ready_is_the_last_choice(unready, owner):
         world.hosts[name].groups["g0"] = report
     world.run(20.0)
     assert world.record().owner == owner
+
+
+@pytest.mark.parametrize("stray", [False, True])
+def test_an_obstacle_fails_the_status_only_if_it_is_a_stray(stray):
+    world = running()
+    report = GroupReport(group="g0", epoch=0, state="stopped", obstacle="db runs", stray=stray)
+    world.hosts["beta"].groups["g0"] = report
+    world.run(5.0)
+    found = findings(status(world.deciders[world.leader()], world.now))
+    assert [finding.wrong for finding in found if "db runs" in finding.text] == [stray]

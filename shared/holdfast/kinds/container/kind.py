@@ -54,7 +54,9 @@ async def stray(config: ContainerResource) -> list[str]:
     """The command that stops those of its containers that run."""
     engine = find(config.engine)
     names = [container.called for container in await Members(config).find(engine) if container.up]
-    return ["podman" if "podman" in engine.socket else "docker", "stop", *names] if names else []
+    client, option = ("podman", "--url") if "podman" in engine.socket else ("docker", "--host")
+    where = [f"{option}=unix://{config.engine}"] if config.engine else []
+    return [client, *where, "stop", *names] if names else []
 
 
 async def data(config: ContainerResource) -> list[Data]:
