@@ -80,6 +80,9 @@ def test_the_first_key_of_a_version_needs_the_word_of_every_place() -> None:
     live = with_keys({"rehearse_every": 600.0}, live_migration=False)
     assert versions.first_used(with_keys({}), rehearsed) == ["rehearse_every"]
     assert versions.first_used(live, with_keys({}, state_volume="state")) == []
+    monitor = msgspec.structs.replace(live.monitor, report_only=["filesystem_failed"])
+    reported = msgspec.structs.replace(live, monitor=monitor)
+    assert versions.first_used(live, reported) == ["filesystem_failed"]
     keys = versions.first_used(rehearsed, live)
     said = {"alpha": [], "beta": ["groups.g0.resources.guest.live_migration: unknown key"]}
     old, silent = versions.refusals(keys, said, ["alpha", "beta", "witness"])

@@ -23,8 +23,9 @@ SINCE = {
     "handshake": "1.0.0",
     "accept_unproven_off": "1.1.0",
     "client_ports": "1.1.0",
+    "filesystem_failed": "1.1.0",
 }
-"""By key, or by kind of check: the first version that knows it."""
+"""By key, kind of check, or cause in `report_only`: the first version that knows it."""
 
 
 def first_used(old: ClusterFile, new: ClusterFile) -> list[str]:
@@ -57,4 +58,5 @@ def _used(cluster: ClusterFile) -> list[str]:
     for resource in (r for one in groups for r in one.resources.values()):
         used |= {key for key in ("triggers", "host_name") if getattr(resource, key, None)}
         used |= {str(check.__struct_config__.tag) for check in resource.checks}
+    used.update(cluster.monitor.causes_to_report())
     return [key for key in SINCE if key in used]
