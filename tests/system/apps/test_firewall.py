@@ -72,4 +72,4 @@ def test_deploy_protect_status_and_doctor_name_the_closed_ports(tmp_path):
 
         site.witness.cut_power()
         site.desk.status(lambda now: now["wrong"] and "groups" in now)
-        assert "at TCP port" not in site.holdfast("doctor --json", code=1)
+        assert "cannot reach" not in site.holdfast("doctor --json", code=1)
