@@ -13,14 +13,20 @@ from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.events.health import HealthSignal
 from holdfast.kinds.filesystem import watch
+from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.filesystem.task import Problem
+from holdfast.local import mounts
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
+from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
 ANSWERS_WITHIN = 3.0
 """Seconds. A file system that is slower is left to the monitor, and the restart goes ahead."""
+DISCONNECTED_WITHIN = 30.0
+"""The same if its device seems disconnected: a starved host is slow to start the look at all."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -112,8 +118,21 @@ class StorageBelow:
 async def _fault(config: FilesystemResource) -> str:
     """Why the file system has failed; "" if it works, or if the look cannot tell."""
     try:
-        health, reason = watch.judge(await watch.look(config, ANSWERS_WITHIN), silent=0.0)
+        within = DISCONNECTED_WITHIN if await _seems_disconnected(config) else ANSWERS_WITHIN
+        health, reason = watch.judge(await watch.look(config, within), silent=0.0)
     except Exception:  # a look must not end the service that holds the lease
         _log.exception("the look at %s", config.mountpoint)
         return ""
     return reason if health is Health.FAILED else ""
+
+
+async def _seems_disconnected(config: FilesystemResource) -> bool:
+    try:
+        async with asyncio.timeout(ANSWERS_WITHIN):
+            return bool(config.volume and await asyncio.to_thread(_disconnected, config))
+    except (OSError, Problem):  # also the time-out
+        return False
+
+
+def _disconnected(config: FilesystemResource) -> str:
+    return Disk(replace(config.task(), mountpoint=mounts.resolve(config.mountpoint))).disconnected()
