@@ -133,6 +133,10 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     transfer: Transfer | msgspec.UnsetType = msgspec.UNSET
     """Of the source of a live migration, while it sends."""
 
+    def outdated_by(self, epoch: int) -> bool:
+        """Whether the group runs on the node, in whole or in part, from before that epoch."""
+        return self.epoch < epoch and self.state in ("starting", "active", "recovering", "failed")
+
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):
     """The watchdog of a node that has one. While it is armed, the node cannot outlive its lease."""

@@ -6,6 +6,7 @@ from holdfast.config import machines
 from holdfast.config.volume_check import copied
 from holdfast.events.fields import path_probe
 from holdfast.failover_decider.core import cures
+from holdfast.failover_decider.core.moves import former_owners
 from holdfast.failover_decider.core.nodes import device_checks, duplicates, monitors, silence
 from holdfast.failover_decider.core.nodes.boots import awaited
 from holdfast.failover_decider.core.overrides import left
@@ -247,7 +248,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         stopped_by_operator=planned.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
-        strays=_strays(state, view.group, now),
+        strays=_strays(state, view, now),
         local_data=_local_data(state, view.group, now),
         differing=_differing(state, view.group, now),
         kills={
@@ -275,9 +276,13 @@ def _unready(state: State, group: str, now: float) -> dict[str, str]:
     return {name: why[:300] for name, why in reasons.items() if why}
 
 
-def _strays(state: State, group: str, now: float) -> dict[str, str]:
-    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
-    return {name: report.obstacle for name, report in reports.items() if report and report.stray}
+def _strays(state: State, view: GroupView, now: float) -> dict[str, str]:
+    living = (node for node in state.nodes.values() if alive(state, node, now))
+    reports = {node.node: node.report(view.group) for node in living}
+    found = {name: report.obstacle for name, report in reports.items() if report and report.stray}
+    for node in former_owners.still_running(state, view, now):
+        found[node.node] = f"it still runs on its former owner {node.node}, which is told to stop"
+    return found
 
 
 def _differing(state: State, group: str, now: float) -> dict[str, str]:

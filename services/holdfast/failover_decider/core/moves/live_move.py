@@ -6,9 +6,6 @@ source's reply with `migrated` alone proves that, so nothing else leads to `arri
 
 import msgspec
 
-from holdfast.events.fields import group_entity
-from holdfast.events.ownership import OrderSent
-from holdfast.failover_decider.core.messages import SendOrder
 from holdfast.failover_decider.core.moves import orders
 from holdfast.failover_decider.core.moves.transitions import (
     called_off,
@@ -24,11 +21,11 @@ from holdfast.failover_decider.core.placement import copies
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import reboots, reports
 from holdfast.failover_decider.core.rules.verdicts import owner_of
-from holdfast.failover_decider.core.state import Discard, GroupView, NodeView, State
+from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import MigrationEnd, Phase
 from holdfast.structs import replace
-from holdfast.wire import Migration, Order, OrderReply
+from holdfast.wire import OrderReply
 
 
 def prepare(step: Step, view: GroupView) -> None:
@@ -98,7 +95,7 @@ def discard_stray(step: Step, view: GroupView) -> None:
         if move is None or node.seen is None or not _is_stray(step, view, node, move):
             continue
         if view.confirmed:
-            _discard(step, view, node, move)
+            orders.keep_clearing(step, view, node, "discard", view.record.epoch, intent=move)
         else:  # an outdated record would cost the memory of a guest that is on its way
             confirm(step, replace(view, done=view.done or node.seen))
         return
@@ -112,39 +109,6 @@ def _is_stray(step: Step, view: GroupView, node: NodeView, move: str) -> bool:
     if intent is None or not intent.live or (intent.id, intent.target) != (move, node.node):
         return True
     return bool(_unwanted(step.state, view, node))
-
-
-def _discard(step: Step, view: GroupView, node: NodeView, move: str) -> None:
-    known, epoch = view.discard, view.record.epoch
-    assert node.boot is not None
-    assert node.seen is not None
-    if not known or (known.node, known.move) != (node.node, move):
-        order = OrderSent(
-            group=view.group, node=node.node, action="discard", epoch=epoch, intent=move
-        )
-        sent = step.emit(order, group_entity(view.group), view.changed or node.seen)
-    elif step.now >= known.ordered_at + orders.ORDER_AGAIN:
-        sent = known.order
-    else:
-        return
-    step.set_group(replace(view, discard=Discard(node.node, move, sent, step.now)))
-    step.do(
-        SendOrder(
-            Order(
-                action="discard",
-                group=view.group,
-                node=node.node,
-                boot=node.boot,
-                epoch=epoch,
-                intent=move,
-                incident=sent.incident,
-                cause=sent.cause,
-                not_after=orders.expiry(step, node),
-                leader_term=step.state.leadership.term,
-                live=Migration(move=move, peer=view.record.owner or node.node),
-            )
-        )
-    )
 
 
 def _target(state: State, view: GroupView) -> NodeView:

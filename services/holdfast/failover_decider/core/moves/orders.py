@@ -10,7 +10,7 @@ from holdfast.failover_decider.core.messages import OrderAnswered, SendOrder
 from holdfast.failover_decider.core.moves.writing import cause_of
 from holdfast.failover_decider.core.rules.retry import extra_start_time
 from holdfast.failover_decider.core.rules.verdicts import ORDERLY, owner_of
-from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
+from holdfast.failover_decider.core.state import Cause, Discard, GroupView, NodeView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
@@ -54,6 +54,45 @@ def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
             )
         )
     )
+
+
+def keep_clearing(
+    step: Step,
+    view: GroupView,
+    node: NodeView,
+    action: Literal["discard", "stop"],
+    epoch: int,
+    intent: str,
+) -> None:
+    """Order a node that does not own the group to end what it has of it, if that order is due."""
+    known, cause = view.discard, view.changed or node.seen
+    assert node.boot is not None
+    assert cause is not None
+    if not known or (known.node, known.move) != (node.node, intent):
+        event = OrderSent(
+            group=view.group, node=node.node, action=action, epoch=epoch, intent=intent
+        )
+        sent = step.emit(event, group_entity(view.group), cause)
+    elif step.now >= known.ordered_at + ORDER_AGAIN:
+        sent = known.order
+    else:
+        return
+    step.set_group(replace(view, discard=Discard(node.node, intent, sent, step.now)))
+    peer = view.record.owner or node.node
+    order = Order(
+        action=action,
+        group=view.group,
+        node=node.node,
+        boot=node.boot,
+        epoch=epoch,
+        intent=intent,
+        incident=sent.incident,
+        cause=sent.cause,
+        not_after=expiry(step, node),
+        leader_term=step.state.leadership.term,
+        live=Migration(move=intent, peer=peer) if action == "discard" else msgspec.UNSET,
+    )
+    step.do(SendOrder(order))
 
 
 def rearm(step: Step, view: GroupView, request: Cause) -> None:

@@ -6,7 +6,7 @@ the same orders under the same intent ids.
 
 from msgspec import UNSET
 
-from holdfast.failover_decider.core.moves import diagnosing, live_move, lost_records
+from holdfast.failover_decider.core.moves import diagnosing, former_owners, live_move, lost_records
 from holdfast.failover_decider.core.moves.fencing_phase import await_proof
 from holdfast.failover_decider.core.moves.ordering_phase import see_order_through
 from holdfast.failover_decider.core.moves.preflight import asked_first
@@ -66,7 +66,10 @@ def advance(step: Step, group: str) -> None:
         case Phase.STOPPING | Phase.STARTING:
             see_order_through(step, view)
     if (view := step.group(group)).writing is None and state.buckets_checked:
-        live_move.discard_stray(step, view)
+        if former := former_owners.still_running(step.state, view, step.now):
+            former_owners.order_stop(step, view, former[0])
+        else:
+            live_move.discard_stray(step, view)
 
 
 def _held(step: Step, view: GroupView) -> None:

@@ -25,7 +25,9 @@ def at_rest(state: State, view: GroupView) -> bool:
     if own.resumable or own.unrestored or own.withheld:
         return False
     for node in state.nodes.values():
-        if (report := node.reports.get(group)) and (report.epoch > record.epoch or report.arrival):
+        if (report := node.reports.get(group)) and (
+            report.epoch > record.epoch or report.arrival or report.outdated_by(record.epoch)
+        ):
             return False
     policy = state.cluster.groups[group]
     stays = policy.failback != "automatic" or policy.nodes[0] == owner.node

@@ -23,7 +23,7 @@ PREFLIGHT_LASTS = 10.0
 
 
 class Discard(msgspec.Struct, frozen=True):
-    """A node is being ordered to discard the arrival of a live migration."""
+    """A node is being ordered to discard a migration's arrival, or to stop as a former owner."""
 
     node: str
     move: str
