@@ -163,6 +163,7 @@ nav:
           - tests/simulation/README.md
           - tests/simulation/model/README.md
           - tests/system/apps/README.md
+          - tests/system/whole/README.md
           - tests/system/stock/README.md
           - tests/released/README.md
           - Running benchmarks: tests/benchmarks/README.md

@@ -10,9 +10,9 @@ from tests.system.apps.applications.base import Application, NoAnswer, payload
 
 
 class Client:
-    """Each write has a number of its own. One that fails is not repeated."""
+    """Each write has a number of its own, from `first` on. One that fails is not repeated."""
 
-    def __init__(self, application: Application, address: str) -> None:
+    def __init__(self, application: Application, address: str, first: int = 1) -> None:
         self.address = address
         """Where the next write goes."""
         self.last_error = ""
@@ -20,7 +20,7 @@ class Client:
         self._acknowledged: list[tuple[int, float]] = []
         """Number and time of each acknowledged write."""
         self._excused: set[int] = set()
-        self._numbers = itertools.count(1)
+        self._numbers = itertools.count(first)
 
     @contextlib.contextmanager
     def writing(self) -> Iterator["Client"]:
@@ -44,6 +44,10 @@ class Client:
         """Of the writes before the longest gap, excuse those that may not have been saved yet."""
         before = self._acknowledged[: self._gap(since)[1]]
         self._excused.update(n for n, _ in before[len(before) - self._application.unsaved :])
+
+    def excuse(self, numbers: set[int]) -> None:
+        """These writes may be lost."""
+        self._excused |= numbers
 
     def excuse_since(self, wall_time: float) -> None:
         """The writes that were acknowledged between then and now may be lost."""

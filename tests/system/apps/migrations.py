@@ -10,7 +10,7 @@ from holdfast.client.connection import Which
 from holdfast.client.leader import status_where
 from tests.support import lab
 from tests.system.apps import live_guest
-from tests.system.apps.host import WITHIN
+from tests.system.apps.debian_system import WITHIN
 
 _VOLUMES = (
     {"name": "erp", "port": 7801, "target": "vda"},

@@ -64,6 +64,7 @@ class Scenario:
         def install(host: DebianHost) -> None:
             host.install(*application.packages, *tools)
             host.run(application.configure)
+            host.admit_clients()
 
         site.on_each(install, site.hosts)
         site.alpha.run(application.populate)

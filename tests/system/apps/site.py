@@ -15,29 +15,32 @@ from pathlib import Path
 import pytest
 
 from tests.support import lab
+from tests.support.debian import SUITE, WHOLE
 from tests.support.deployed_site import DeployedSite
 from tests.system.apps import manual, mirror, power, software
 from tests.system.apps.host import DebianHost
 from tests.system.lab.machines import LAN, OBSERVER, machines
+from tests.system.whole import image
+from tests.system.whole.machine import WholeMachine
 
 _PROGRAMS = {
     "mmdebstrap": "mmdebstrap",
     "systemd-nspawn": "systemd-container",
     "ssh": "openssh-client",
     "mkfs.ext4": "e2fsprogs",
-}
+} | ({"patchelf": "patchelf", "gcc": "gcc"} if WHOLE else {})
 OWN_VALUES = {
     "10.0.0.": f"10.9.{LAN}.",
     "fence_ipmilan,ip=10.0.9.1,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
     "fence_ipmilan,ip=10.0.9.2,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
-}
+} | ({" --witness ": " --profile tolerant --witness "} if WHOLE else {})
 """All in which this site's `holdfast init` differs from that of docs/packages.md."""
 
 
 class Site(DeployedSite[DebianHost]):
     """alpha has the operator's key, so `holdfast protect` runs there."""
 
-    def __init__(self, folder: Path, places: list[DebianHost], wheels: Future[None]) -> None:
+    def __init__(self, folder: Path, places: list[DebianHost], wheels: Future[None] | None) -> None:
         super().__init__(folder, places, places[0].namespace)
         self._wheels = wheels
         self.alpha, self.beta, self.witness, *more = places
@@ -60,7 +63,7 @@ class Site(DeployedSite[DebianHost]):
     def init(self) -> str:
         """The part of `deploy` that installs the fence agent and describes the cluster."""
         for one in self.places:
-            shutil.copy(power.AGENT, one.files / "usr/sbin")
+            one.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
         self._wheels.result()
         return self.desk.run(manual.command("packages.md", "holdfast init --name", OWN_VALUES))
 
@@ -73,26 +76,27 @@ def _require_programs() -> None:
 
 
 @contextlib.contextmanager
-def opened(folder: Path, *more_hosts: str) -> Iterator[Site]:
+def opened(folder: Path, *more_hosts: str, wheels: bool = True) -> Iterator[Site]:
     """The places run, with nothing installed. The calling thread is in their network.
 
-    An exception that leaves the block gets the site's logs as a note.
+    Without `wheels`, the caller brings a package. An exception that leaves the block gets the
+    site's logs as a note.
     """
     _require_programs()
     with contextlib.ExitStack() as stack:
         builder = stack.enter_context(ThreadPoolExecutor())
-        wheels = builder.submit(software.wheels, folder / "wheels")
-        base = software.base()
+        built = builder.submit(software.wheels, folder / "wheels") if wheels else None
+        kind, base = (WholeMachine, image.base(SUITE)) if WHOLE else (DebianHost, software.base())
         places = stack.enter_context(
-            machines(folder, "alpha", "beta", "witness", *more_hosts, kind=DebianHost)
+            machines(folder, "alpha", "beta", "witness", *more_hosts, kind=kind)
         )
         for one in places:
             stack.callback(one.discard)
         stack.enter_context(lab.inside(places[0].namespace))
-        site = Site(folder, places, wheels)
+        site = Site(folder, places, built)
         stack.enter_context(power.switch(site.hosts, site.switched_off.append))
         stack.enter_context(mirror.proxy(base))
         stack.enter_context(site.in_use())
         site.on_each(lambda one: one.new_disk(base), places)
-        site.on_each(DebianHost.boot, places)
+        site.on_each(kind.boot, places)
         yield site

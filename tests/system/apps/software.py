@@ -2,13 +2,13 @@
 
 import re
 import shlex
-import subprocess
+import shutil
 import sys
 import tempfile
 from pathlib import Path
 
 from tests.support.cache import cached, digest, run
-from tests.support.debian import SUITE
+from tests.support.debian import DEB, SUITE, WHOLE
 from tests.support.documents import ROOT
 from tests.support.wheels import of_checkout
 from tests.system.apps import manual
@@ -57,6 +57,12 @@ def mirrored(image: Path, url: str) -> Path | None:
 
 def wheels(target: Path) -> None:
     """Fill the folder `target` as docs/packages.md does, with Holdfast from this checkout."""
+    if WHOLE:  # their Python may be another than ours, and a package has the wheels for all
+        with tempfile.TemporaryDirectory() as room:
+            run("dpkg-deb", "--extract", deb(Path(room)), room)
+            shutil.rmtree(target, ignore_errors=True)
+            shutil.move(Path(room, "usr/lib/holdfast/wheels"), target)
+        return
     only_arguments = {"pip wheel": "", "--wheel-dir wheels": ""}
     of_checkout(target, *shlex.split(manual.command("packages.md", "pip wheel", only_arguments)))
 
@@ -71,7 +77,22 @@ def other_postgresql() -> Path:
 
 
 def deb(folder: Path) -> Path:
-    """The package for Debian 12, built from this checkout."""
-    argv = [sys.executable, "packaging/builder.py", "--out", folder, "deb12"]
-    subprocess.run(argv, cwd=ROOT, check=True, timeout=1200)
+    """The package for the hosts' release of Debian, built from this checkout."""
+    run(sys.executable, "packaging/builder.py", "--out", folder, DEB)
+    return next(folder.glob("*.deb"))
+
+
+def deb_of_commit(commit: str) -> Path:
+    """The package for the hosts' release of Debian, as the builder of that commit makes it."""
+    with cached("deb", commit, DEB) as (folder, missing):
+        if missing:
+            source = folder / "source"
+            run("git", "clone", "--quiet", "--no-checkout", ROOT, source)
+            run("git", "checkout", "--quiet", commit, folder=source)
+            # The builder imports Holdfast and reads its metadata, which must be the commit's.
+            own = ("--quiet", "--no-deps", "--target", source / "installed")
+            run(sys.executable, "-m", "pip", "install", *own, source)
+            builder = (sys.executable, "packaging/builder.py", "--out", folder, DEB)
+            run("env", f"PYTHONPATH={source}/installed", *builder, folder=source)
+            shutil.rmtree(source)
     return next(folder.glob("*.deb"))

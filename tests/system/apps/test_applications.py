@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.debian import SUITE
+from tests.support.debian import SUITE, WHOLE
 from tests.system.apps import results
 from tests.system.apps.applications import APPLICATIONS
 from tests.system.apps.scenario import Scenario, prepare
@@ -62,5 +62,6 @@ def test_no_promised_write_is_lost(name, sites):
 
 def _keep(name: str, result: results.Result) -> None:
     result.load = round(os.getloadavg()[1], 1)
-    if os.environ.get("CI") != "true" and SUITE == "bookworm":  # the page is about Debian 12
+    # The page is about containers with Debian 12.
+    if os.environ.get("CI") != "true" and SUITE == "bookworm" and not WHOLE:
         results.keep(name, result)

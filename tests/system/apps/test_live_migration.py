@@ -13,7 +13,7 @@ import pytest
 from holdfast.clock import wall_time
 from tests.support.collector import Collector
 from tests.system.apps import live_guest, migrations
-from tests.system.apps.host import WITHIN
+from tests.system.apps.debian_system import WITHIN
 from tests.system.apps.site import opened
 from tests.system.lab.machines import OBSERVER
 

@@ -1,9 +1,7 @@
 """fence_virsh's false "off", and Holdfast's own answer: two real libvirtd, each behind an sshd."""
 
 import asyncio
-import contextlib
 import shutil
-import subprocess
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,80 +11,11 @@ import pytest
 from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.shell.fence_agent import FenceResult, check_each, fence
 from holdfast.structs import replace
-from tests.support.nats import free_ports
 from tests.support.waiting import wait_for
-from tests.system.lab.vm.linux_guest import WITHIN, Hypervisor, hypervisor
+from tests.system.lab.vm.fence_target import EMPTY, PASSWORD, Host, served
+from tests.system.lab.vm.linux_guest import WITHIN
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(450)]
-PASSWORD = "only for this test"
-EMPTY = """<domain type="qemu"><name>alpha</name><uuid>{}</uuid><memory unit="MiB">32</memory>
-<os><type arch="x86_64">hvm</type></os>
-<devices><controller type="usb" model="none"/><memballoon model="none"/></devices></domain>"""
-SSHD = """ListenAddress 127.0.0.1:{port}
-HostKey {folder}/key
-AuthorizedKeysFile {folder}/key.pub
-PidFile none
-StrictModes no
-UsePAM no
-PermitRootLogin yes
-"""
-WITH_PASSWORD = 'mkdir -p /run/sshd && mount --bind "$0" /etc/shadow && exec "$@"'
-
-
-class Host:
-    """A hypervisor, and the fence device that leads to it."""
-
-    def __init__(self, libvirt: Hypervisor, sshd: subprocess.Popen[bytes], device: FenceDevice):
-        self.libvirt, self.virsh, self.sshd, self.device = libvirt, libvirt.virsh, sshd, device
-
-    def agent_says(self, action: str, **changes: str) -> str:
-        """The real fence_virsh."""
-        order = {**self.device.options, "plug": "alpha", "action": action, **changes}
-        lines = "".join(f"{key}={value}\n" for key, value in order.items())
-        done = subprocess.run(
-            ["/usr/sbin/fence_virsh"], input=lines, capture_output=True, text=True, check=False
-        )
-        return (done.stdout + done.stderr).strip()
-
-    def migrate_to(self, other: "Host", *more: str) -> None:
-        uri = f"qemu+unix:///system?socket={other.libvirt.folder}/run/libvirt-sock"
-        self.virsh("migrate", "--live", "--persistent", *more, "alpha", uri, "tcp://127.0.0.1")
-
-
-@contextlib.contextmanager
-def served(folder: Path) -> Iterator[Host]:
-    def run(*argv: str | Path) -> str:
-        return subprocess.run(argv, check=True, capture_output=True, text=True).stdout.strip()
-
-    (port,) = free_ports(1)
-    with hypervisor(folder) as libvirt:
-        with (libvirt.folder / "etc/libvirtd.conf").open("a") as settings:
-            settings.write(f'host_uuid = "{uuid.uuid4()}"\n')
-        libvirt.stop()
-        libvirt.start()
-        run("ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", folder / "key")
-        (folder / "shadow").write_text(f"root:{run('openssl', 'passwd', '-6', PASSWORD)}:1::::::\n")
-        (folder / "sshd").write_text(SSHD.format(port=port, folder=folder))
-        own = ["unshare", "--mount", "sh", "-c", WITH_PASSWORD, str(folder / "shadow")]
-        log = folder / "sshd.log"
-        log.touch()
-        argv = ["/usr/sbin/sshd", "-D", "-f", str(folder / "sshd"), "-E", str(log)]
-        options = {
-            "ip": "127.0.0.1",
-            "ipport": str(port),
-            "username": "root",
-            "identity_file": str(folder / "key"),
-            "ssh_path": f"/usr/bin/ssh -F none -o UserKnownHostsFile={folder}/known",
-            "login_timeout": "60",
-            "shell_timeout": "60",
-        }
-        with subprocess.Popen([*libvirt.enter, *own, *argv]) as sshd:
-            try:
-                wait_for(lambda: "listening" in log.read_text(), log.read_text, WITHIN)
-                device = FenceDevice(agent="fence_virsh", options=options, timeout=90.0)
-                yield Host(libvirt, sshd, device)
-            finally:
-                sshd.kill()
 
 
 @pytest.fixture
@@ -105,7 +34,7 @@ def b(a: Host, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
 
 def start(host: Host, folder: Path) -> None:
     """A domain without an operating system."""
-    (folder / "alpha.xml").write_text(EMPTY.format(uuid.uuid4()))
+    (folder / "alpha.xml").write_text(EMPTY.format(name="alpha", uuid=uuid.uuid4()))
     host.virsh("define", str(folder / "alpha.xml"))
     host.virsh("start", "alpha")
 
@@ -130,7 +59,7 @@ def power(folder: Path, level: int) -> FenceDevice:
     """In place of a machine's management board."""
     (folder / "power").write_text("on")
     options = {"status_file": str(folder / "power")}
-    return FenceDevice(agent="fence_dummy", level=level, options=options, timeout=90.0)
+    return FenceDevice(agent="fence_dummy", accept_unproven_off=True, level=level, options=options, timeout=90.0)
 
 
 def test_a_guest_that_sleeps_is_on_until_it_is_destroyed(a: Host) -> None:
