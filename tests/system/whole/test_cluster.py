@@ -30,9 +30,9 @@ LOADS = {
     "stress-ng": f"stress-ng --verify --timeout 3 --temp-path . {_SMALL} --sequential 1 "
     "--class filesystem,io --exclude $(stress-ng --stressors | tr ' ' '\\n' | "
     f"grep -vxF -e {' -e '.join(FILE_STRESSORS.split())} | paste -sd,)",
-    "fio": "fio --minimal --size=64M --rw=randwrite --bsrange=4k-256k --verify=crc32c --verify_fatal=1 "
-    "--name=synced --fsync=16 --name=direct --direct=1 --ioengine=libaio --iodepth=16 "
-    "--name=mapped --ioengine=mmap --size=8M --end_fsync=1",
+    "fio": "fio --minimal --size=64M --rw=randwrite --bsrange=4k-256k --verify=crc32c "
+    "--verify_fatal=1 --name=synced --fsync=16 --name=direct --direct=1 --ioengine=libaio "
+    "--iodepth=16 --name=mapped --ioengine=mmap --size=8M --end_fsync=1",
     "dbench": "dbench --directory=. --timelimit=20 --fsync 2",
 }
 """Programs that check what they have written, and fail if a file system has misbehaved."""

@@ -59,7 +59,9 @@ def power(folder: Path, level: int) -> FenceDevice:
     """In place of a machine's management board."""
     (folder / "power").write_text("on")
     options = {"status_file": str(folder / "power")}
-    return FenceDevice(agent="fence_dummy", accept_unproven_off=True, level=level, options=options, timeout=90.0)
+    return FenceDevice(
+        agent="fence_dummy", accept_unproven_off=True, level=level, options=options, timeout=90.0
+    )
 
 
 def test_a_guest_that_sleeps_is_on_until_it_is_destroyed(a: Host) -> None:
