@@ -48,7 +48,7 @@ class Worth:
     virtual: bool = False
     """The agent switches virtual machines."""
     also_off: str = ""
-    """Of which guests it says off although they can go on. docs/design/virtual-fencing.md."""
+    """The guests that the agent calls off although they can resume, in words."""
     confirmation: Confirmation = Confirmation.NONE
 
 

@@ -133,7 +133,7 @@ class Draft:
     volumes: dict[str, str] = field(default_factory=dict)
     """Of a guest, by resource."""
     client_ports: list[int] | None = None
-    """As the key of that name."""
+    """The value for the group's key `client_ports`; None leaves the key out."""
 
     @property
     def steps(self) -> int:

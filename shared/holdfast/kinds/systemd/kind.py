@@ -211,7 +211,7 @@ class SystemdKind:
             _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
     async def _guarded_family(self, systemd: Manager) -> list[Unit]:
-        """Its units, each with its drop-in, and with a mark while the resource may run.
+        """Return the resource's units, each with its drop-in, and marked while it may run.
 
         A unit that is not installed gets the drop-in too, so that its package does not start it.
         """

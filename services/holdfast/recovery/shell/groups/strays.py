@@ -44,7 +44,7 @@ class Sweeper:
         """Held while another group stops this one's strays, so that it stops nothing else."""
 
     async def run(self, action: RunAction) -> ActionDone:
-        """As `Executor.run`. A start that finds a stray which it cannot end mounts nothing."""
+        """Run the action. A start that finds a stray which it cannot end mounts nothing."""
         async with self._lent:
             pass
         began = clock.monotonic()

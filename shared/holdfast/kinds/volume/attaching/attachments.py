@@ -110,7 +110,7 @@ def served_paths() -> set[str]:
 
 
 def attached_at() -> dict[str, int]:
-    """Those of them that show volumes, each with the time of its note in nanoseconds. A device
+    """Return the paths at which volumes are attached, each with its time in nanoseconds. A device
     that was attached anew has another time."""
     notes = (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json"))
     return _paths(notes)
