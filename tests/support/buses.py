@@ -10,7 +10,7 @@ import pytest
 
 from holdfast.bus import jetstream, readers, streams
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import BusError, Conflict
+from holdfast.bus.errors import BusError, Conflict, StoreRefused
 from holdfast.bus.store import OwnershipStore
 from holdfast.local.stopping import end
 from holdfast.ownership import OwnershipRecord
@@ -19,6 +19,7 @@ from tests.support.nats import NatsServer
 MakeBus = Callable[..., Awaitable[Bus]]
 WITHIN = 60.0
 AGAIN = 0.05
+_EXPECTS_A_VALUE = {"Nats-Expected-Last-Subject-Sequence": "1"}
 
 
 @pytest.fixture
@@ -68,6 +69,17 @@ async def led(bus: Bus, stream: str) -> dict[str, Any]:
             await asyncio.sleep(AGAIN)
 
 
+async def lead_from(bus: Bus, stream: str, server: str) -> None:
+    """Make `server` the leader of a replicated stream."""
+    call, to = f"STREAM.LEADER.STEPDOWN.{stream}", {"placement": {"preferred": server}}
+    async with asyncio.timeout(WITHIN):
+        while (cluster := (await led(bus, stream))["cluster"])["leader"] != server:
+            if any(peer["name"] == server and peer["current"] for peer in cluster["replicas"]):
+                with suppress(BusError):
+                    await jetstream.api(bus, call, to, timeout=1.0)
+            await asyncio.sleep(AGAIN)
+
+
 async def routed(bus: Bus, subject: str) -> None:
     """Wait until a write to this unused subject reaches the leader of its stream. Writes nothing.
 
@@ -76,8 +88,8 @@ async def routed(bus: Bus, subject: str) -> None:
     async with asyncio.timeout(WITHIN):
         while True:
             try:
-                await jetstream.compare_and_set(bus, subject, b"", 1, timeout=1.0)
-            except Conflict:
+                await jetstream.publish(bus, subject, b"", headers=_EXPECTS_A_VALUE, timeout=1.0)
+            except StoreRefused:
                 return
             except BusError:
                 await asyncio.sleep(AGAIN)

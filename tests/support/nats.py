@@ -62,6 +62,14 @@ def free_ports(count: int) -> list[int]:
     raise AssertionError(f"fewer than {count} ports of {_PORTS} are free")
 
 
+def flip_bit_of_record(folder: Path, stream: str, key: str) -> None:
+    """Damage the current value of a key in the store of a stopped server below `folder`."""
+    (block,) = folder.glob(f"**/streams/{stream}/msgs/*.blk")
+    raw, subject = bytearray(block.read_bytes()), f"{stream.removeprefix('KV_')}.{key}".encode()
+    raw[raw.rindex(subject) + len(subject) + 20] ^= 1
+    block.write_bytes(raw)
+
+
 class NatsServer:
     """One nats-server process. `url` stays the same over restarts."""
 

@@ -1,8 +1,8 @@
 """Finds out whether a nats-server cannot start because of its store, and sets that store aside.
 
-nats-server 2.15 refills a stream that is absent, damaged or behind by itself. Only damage to the
-log of JetStream's own members makes it exit. Since 2.12, a server with an empty store cannot help
-an outdated one to win an election.
+nats-server 2.15 refills a stream that is absent, cut short or behind by itself, but not a single
+damaged record (`holdfast.bus.watch`). Only damage to the log of JetStream's own members makes it
+exit. Since 2.12, a server with an empty store cannot help an outdated one to win an election.
 """
 
 import re

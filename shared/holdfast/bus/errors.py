@@ -30,6 +30,8 @@ class Conflict(BusError):
 class StoreRefused(BusError):
     """JetStream answered with an error; nothing was written. `code` is its err_code."""
 
-    def __init__(self, problem: str, *, place: str, cure: str, code: int) -> None:
+    def __init__(
+        self, problem: str, *, place: str, cure: str, code: int, description: str = ""
+    ) -> None:
         super().__init__(problem, place=place, cure=cure)
-        self.code = code
+        self.code, self.description = code, description

@@ -11,10 +11,12 @@ import msgspec
 
 from holdfast.bus import reserved
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import BadReply, BusUnavailable, Conflict, StoreRefused
+from holdfast.bus.errors import BadReply, BusError, BusUnavailable, Conflict, StoreRefused
 from holdfast.bus.subjects import stream_of
 
 _WRONG_REVISION = (10071, 10164)
+_NO_REVISION = ": 0"
+"""JetStream gives the revision that it has found only at the end of its description."""
 _READS = ("STREAM.INFO.", "STREAM.MSG.GET.")
 """Calls that a stream's leader answers. Others may themselves cause an election."""
 
@@ -56,6 +58,10 @@ async def compare_and_set(
     except StoreRefused as error:
         if error.code not in _WRONG_REVISION:
             raise
+        if revision and error.description.endswith(_NO_REVISION):
+            # No key is ever deleted, so the leader's replica is damaged. Another one has the key.
+            with contextlib.suppress(BusError):
+                await api(bus, f"STREAM.LEADER.STEPDOWN.{stream_of(subject)}", {}, timeout=timeout)
         raise Conflict(
             f"not at revision {revision} any more",
             place=subject,
@@ -86,6 +92,7 @@ def _checked(subject: str, raw: bytes) -> dict[str, Any]:
             place=subject,
             cure="see `nats stream report` and the log of nats-server",
             code=int(refusal.get("err_code", 0)),
+            description=str(refusal.get("description")),
         )
     return reply
 

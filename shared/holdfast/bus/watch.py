@@ -6,8 +6,10 @@ and in order, though not necessarily at once.
 """
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from typing import Any
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
@@ -24,6 +26,9 @@ HEARTBEAT = 1.0
 SILENCE = 3.0
 INACTIVE = 10.0
 BACKOFF = (0.1, 0.2, 0.5, 1.0, 2.0)
+PLACEMENTS = 20
+"""How many consumers are made at most, to get one on a certain replica."""
+_CURRENT_VALUES: dict[str, object] = {"deliver_policy": "last_per_subject"}
 _NS = 10**9
 _log = logging.getLogger("holdfast.watch")
 
@@ -60,59 +65,44 @@ class Watch:
             self._attempt += 1
 
     async def _follow(self) -> None:
-        """One consumer, from its making until it skips or falls silent."""
-        client = self._bus.client
-        inbox = await client.subscribe(client.new_inbox())
-        try:
-            await self._make_consumer(inbox.subject)
-            await self._deliver(inbox)
-        finally:
-            if not client.is_closed:
-                await inbox.unsubscribe()
-
-    async def _make_consumer(self, inbox: str) -> None:
-        name = ids.uuid7()
-        config: dict[str, object] = {
-            "name": name,
-            "filter_subject": f"$KV.{self._bucket}.>",
-            "deliver_subject": inbox,
-            "ack_policy": "none",
-            "idle_heartbeat": int(HEARTBEAT * _NS),
-            "inactive_threshold": int(INACTIVE * _NS),
-            "mem_storage": True,
-            "num_replicas": 1,
-        }
+        """Follow one consumer, from its making until it skips or falls silent."""
+        start: dict[str, object] = _CURRENT_VALUES
         if self._seen:
-            config |= {"deliver_policy": "by_start_sequence", "opt_start_seq": self._seen + 1}
-        else:
-            config["deliver_policy"] = "last_per_subject"
-        stream = f"KV_{self._bucket}"
-        request = {"stream_name": stream, "config": config, "action": "create"}
-        created = await jetstream.api(
-            self._bus, f"CONSUMER.CREATE.{stream}.{name}", request, timeout=CALL_TIMEOUT
-        )
-        if not created.get("num_pending"):
-            self._loaded()
+            start = {"deliver_policy": "by_start_sequence", "opt_start_seq": self._seen + 1}
+        async with _consumer(self._bus, self._bucket, start) as (inbox, created):
+            if not created.get("num_pending"):
+                self._loaded()
+            await self._deliver(inbox, caught_up=not created.get("num_pending"))
 
-    async def _deliver(self, inbox: Subscription) -> None:
+    async def _deliver(self, inbox: Subscription, *, caught_up: bool) -> None:
+        """Hand on what a consumer delivers, but its backlog only when all of that has come.
+
+        A replica skips a record that is damaged on its disk, or stops there. The consumer then
+        falls idle before its backlog has ended, and the next one may get another replica.
+        """
         expected = 1
+        held: list[Msg] = []
         while True:
             try:
                 with cancellable():
                     message = await inbox.next_msg(timeout=SILENCE)
             except NoMessage:
                 return
-            if not message.reply.startswith("$JS.ACK."):
-                if _last_delivered(message) >= expected:
+            if _is_heartbeat(message):
+                if not caught_up or _last_delivered(message) >= expected:
                     return
                 continue
-            position = message.metadata.sequence
-            if position.consumer != expected:
+            if message.metadata.sequence.consumer != expected:
                 return
             expected += 1
-            self._attempt = 0
-            self._take(message, position.stream)
-            if message.metadata.num_pending == 0:
+            held.append(message)
+            last = message.metadata.num_pending == 0
+            if caught_up := caught_up or last:
+                self._attempt = 0
+                for record in held:
+                    self._take(record, record.metadata.sequence.stream)
+                held.clear()
+            if last:
                 self._loaded()
 
     def _take(self, message: Msg, revision: int) -> None:
@@ -125,6 +115,61 @@ class Watch:
             self._deleted(key, revision)
             return
         self._receive(key, message.data, revision)
+
+
+async def replica_is_damaged(bus: Bus, bucket: str, server: str) -> bool | None:
+    """Whether the replica on `server` has a current value that it cannot read.
+
+    The result is None if that could not be found out. Raises BusError.
+    """
+    # JetStream puts each consumer on a replica of its own choice.
+    for _ in range(PLACEMENTS):
+        with contextlib.suppress(Error):
+            settings = _CURRENT_VALUES | {"headers_only": True}
+            async with _consumer(bus, bucket, settings) as (inbox, created):
+                if created.get("cluster", {}).get("leader", server) == server:
+                    return await _ends_early(inbox, created.get("num_pending", 0))
+    return None
+
+
+async def _ends_early(inbox: Subscription, promised: int) -> bool:
+    """Whether a consumer falls idle before it has sent as many values as it has promised."""
+    for _ in range(promised):
+        with cancellable():
+            message = await inbox.next_msg(timeout=SILENCE)
+        if _is_heartbeat(message):
+            return _last_delivered(message) < promised
+    return False
+
+
+@contextlib.asynccontextmanager
+async def _consumer(
+    bus: Bus, bucket: str, settings: dict[str, object]
+) -> AsyncIterator[tuple[Subscription, dict[str, Any]]]:
+    """The deliveries of a new consumer, and what JetStream says of it."""
+    client, name, stream = bus.client, ids.uuid7(), f"KV_{bucket}"
+    inbox = await client.subscribe(client.new_inbox())
+    config = settings | {
+        "name": name,
+        "filter_subject": f"$KV.{bucket}.>",
+        "deliver_subject": inbox.subject,
+        "ack_policy": "none",
+        "idle_heartbeat": int(HEARTBEAT * _NS),
+        "inactive_threshold": int(INACTIVE * _NS),
+        "mem_storage": True,
+        "num_replicas": 1,
+    }
+    request = {"stream_name": stream, "config": config, "action": "create"}
+    try:
+        call = f"CONSUMER.CREATE.{stream}.{name}"
+        yield inbox, await jetstream.api(bus, call, request, timeout=CALL_TIMEOUT)
+    finally:
+        if not client.is_closed:
+            await inbox.unsubscribe()
+
+
+def _is_heartbeat(message: Msg) -> bool:
+    return not message.reply.startswith("$JS.ACK.")
 
 
 def _last_delivered(heartbeat: Msg) -> int:

@@ -204,10 +204,11 @@ def _set_store_aside() -> str:
     return str(store.rename(f"{store}.replaced-{_stamp()}")) if store.exists() else ""
 
 
-def renew_store(files: Files, reported: bool) -> str:
-    """Restart a nats-server that is unwell, or `reported` so; then with an empty store.
+def renew_store(files: Files, reported: bool, spared: bool) -> str:
+    """Cure a nats-server that is unwell, or `reported` so, and return what was done.
 
-    Returns what was done. The other voters must have the records.
+    If a restart does not help, the server gets an empty store. That is refused unless it is
+    `spared`, which means that the other voters alone keep the records.
     """
     manifest = manifest_of(files)
 
@@ -226,9 +227,15 @@ def renew_store(files: Files, reported: bool) -> str:
     emptied = manifest["voter"] and not (_store() / "jetstream").exists()
     if not (reported or emptied) and recovers():
         return ""
-    control("restart")
-    if recovers():
-        return "its nats-server was restarted"
+    # A server with a damaged record calls itself well, before and after a restart.
+    if emptied or not (spared and bus_is_well(manifest)):
+        control("restart")
+        if recovers():
+            return "its nats-server was restarted"
+    if not spared:
+        cure = "start the other nats-servers; if their stores are lost, too, run "
+        cure += "`holdfast rebuild --new-records`"
+        raise Failed("its bus store stays, because no majority keeps the records without it", cure)
     control("stop")
     aside = _set_store_aside()
     control("start")

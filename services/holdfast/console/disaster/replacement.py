@@ -4,9 +4,7 @@ import contextlib
 
 import msgspec
 
-from holdfast.bus import jetstream
-from holdfast.bus.streams import CALL_TIMEOUT
-from holdfast.bus.subjects import EVENT_STREAM
+from holdfast.bus import replicas
 from holdfast.client import recording
 from holdfast.client.leader import LEADER_WITHIN, status_where
 from holdfast.client.terminal import report
@@ -135,16 +133,13 @@ class Replacement:
     async def _renew_store(self) -> None:
         rollout, name = self._rollout, self._name
         cluster = await rollout.cluster()
-        if not await _records_are_kept(rollout):
-            cure = "start the other nats-servers; if their stores are lost, too, run "
-            cure += "`holdfast rebuild --new-records`"
-            raise HoldfastError("no majority keeps the records", place=name, cure=cure)
+        spared = await _store_can_be_spared(rollout, name)
         reported = f"the nats-server of {name} " in (await cluster.status()).notices.get(name, "")
         remote, files = (
             rollout.home.remote(rollout.text, name),
             rollout.home.bundle(rollout.text, name),
         )
-        if done := await remote.run(disaster_steps.renew_store, files, reported):
+        if done := await remote.run(disaster_steps.renew_store, files, reported, spared):
             report(f"{name}: {done}")
 
     async def _give_new_keys(self) -> None:
@@ -182,11 +177,10 @@ class Replacement:
             await ours.remote.run(disaster_steps.reset, ours.files)
 
 
-async def _records_are_kept(rollout: Rollout) -> bool:
+async def _store_can_be_spared(rollout: Rollout, name: str) -> bool:
+    """Whether the other voters alone keep all records. It is False if the streams do not say."""
     cluster = await rollout.cluster()
     with contextlib.suppress(HoldfastError):
-        info = await jetstream.api(
-            cluster.bus, f"STREAM.INFO.{EVENT_STREAM}", {}, timeout=CALL_TIMEOUT
-        )
-        return bool(info.get("cluster", {}).get("leader"))
+        streams = await replicas.reports(cluster.bus)
+        return all(replicas.can_spare(stream, name) for stream in streams)
     return False

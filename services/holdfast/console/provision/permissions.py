@@ -124,6 +124,7 @@ def _storage_replication(node: str) -> Grant:
             subjects.pulse(node),
             *_write(f"$KV.{subjects.VOLUMES_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{VOLUMES_STREAM}.>",
+            f"$JS.API.STREAM.LEADER.STEPDOWN.{VOLUMES_STREAM}",
         ],
         subscribe=[
             subjects.command(node, "storage_replication"),
@@ -142,6 +143,7 @@ def _failover_decider(place: str) -> Grant:
             subjects.command("*", "recovery"),
             *_write(f"$KV.{subjects.OWNERSHIP_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{OWNERSHIP_STREAM}.>",
+            f"$JS.API.CONSUMER.CREATE.{VOLUMES_STREAM}.>",
             *_administer(subjects.EVENT_STREAM),
             *_administer(OWNERSHIP_STREAM),
             *_administer(VOLUMES_STREAM),

@@ -5,48 +5,25 @@ next loss would leave the streams without a majority, and no failover could be r
 """
 
 import asyncio
+import contextlib
 import logging
 import os
-from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import Any
 
 from holdfast import clock
-from holdfast.bus import damaged_store, jetstream
-from holdfast.bus.streams import CALL_TIMEOUT, OWNERSHIP_STREAM, VOLUMES_STREAM
-from holdfast.bus.subjects import EVENT_STREAM
+from holdfast.bus import damaged_store, replicas
+from holdfast.bus.errors import BusError
+from holdfast.bus.replicas import kept_by_others, lacks
+from holdfast.bus.subjects import OWNERSHIP_BUCKET, VOLUMES_BUCKET
+from holdfast.bus.watch import replica_is_damaged
 from holdfast.local.writable import unwritable
 from holdfast.service import Runtime
 
 TRIED_AFTER, TRIED_EVERY = 10.0, 300.0
 """Seconds without the server until its store is tried, and between two tries."""
-MOST_LAG = 1000
-_HEARD_WITHIN = 5_000_000_000
-"""Nanoseconds, as JetStream reports them."""
+READ_EVERY, READ_WHILE_DAMAGED = 300.0, 10.0
+"""Seconds between two readings of the records. A reading costs each voter some synced writes."""
 _log = logging.getLogger("holdfast.decider")
-
-
-def lacks(cluster: Mapping[str, Any], place: str, voters: Collection[str]) -> bool:
-    """Whether a stream's leader misses the replica of that voter. Pure.
-
-    False if the servers are not those of the voters. A busy stream's replica is seldom `current`.
-    """
-    others, leader = cluster.get("replicas") or [], cluster.get("leader")
-    if leader == place or leader not in voters or len(others) + 1 < len(voters):
-        return False
-    own = next((one for one in others if one["name"] == place), None)
-    if own is None or own.get("offline"):
-        return True
-    follows = 0 < own.get("active", 0) < _HEARD_WITHIN and own.get("lag", 0) < MOST_LAG
-    return not (own.get("current") or follows)
-
-
-def kept_by_others(cluster: Mapping[str, Any], place: str, voters: Collection[str]) -> bool:
-    """Whether a majority follows the stream while that voter's server is not heard at all. Pure."""
-    own = {one["name"]: one for one in cluster.get("replicas") or []}.get(place, {})
-    heard = not own.get("offline") and 0 < own.get("active", 0) < _HEARD_WITHIN
-    missing = [name for name in voters if lacks(cluster, name, voters)]
-    return place in missing and not heard and 2 * len(missing) < len(voters)
 
 
 class BusStore:
@@ -56,26 +33,43 @@ class BusStore:
         self._rt = runtime
         self._store: Path | None = None
         self._try_at = 0.0
+        self._read_at = clock.monotonic() + READ_WHILE_DAMAGED
+        self._damaged: dict[str, bool] = {}
 
     async def problem(self) -> str:
-        """With its cure; empty while all is well. Raises BusError."""
+        """What is wrong with the store, with its cure; empty if nothing is. Raises BusError."""
         rt, voters = self._rt, self._rt.cluster.cluster.voters
         if unusable := await asyncio.to_thread(self._unusable):
             return f"the nats-server of {rt.place} cannot use its store: {unusable}"
-        streams = []
-        for name in (OWNERSHIP_STREAM, VOLUMES_STREAM, EVENT_STREAM):
-            info = await jetstream.api(rt.bus, f"STREAM.INFO.{name}", {}, timeout=CALL_TIMEOUT)
-            streams.append(info.get("cluster", {}))
+        streams = await replicas.reports(rt.bus)
         if all(kept_by_others(one, rt.place, voters) for one in streams):
             await self._replace_if_damaged()
         else:
             self._try_at = 0.0
-        if not any(lacks(one, rt.place, voters) for one in streams):
-            return ""
-        return (
-            f"the nats-server of {rt.place} does not keep the cluster's records, so the cluster "
-            "can survive fewer further losses: see that server's log, and start it again"
-        )
+        if any(lacks(one, rt.place, voters) for one in streams):
+            return (
+                f"the nats-server of {rt.place} does not keep the cluster's records, so the "
+                "cluster can survive fewer further losses: see that server's log, and start it "
+                "again"
+            )
+        if await self._has_damaged_record():
+            return (
+                f"the nats-server of {rt.place} has a damaged record, so the cluster can survive "
+                f"fewer further losses: check that disk, and run `holdfast replace {rt.place}`"
+            )
+        return ""
+
+    async def _has_damaged_record(self) -> bool:
+        """Whether the last reading has found one. The server itself never looks for such damage."""
+        if clock.monotonic() >= self._read_at:
+            for bucket in (OWNERSHIP_BUCKET, VOLUMES_BUCKET):
+                with contextlib.suppress(BusError):
+                    found = await replica_is_damaged(self._rt.bus, bucket, self._rt.place)
+                    if found is not None:
+                        self._damaged[bucket] = found
+            pause = READ_WHILE_DAMAGED if any(self._damaged.values()) else READ_EVERY
+            self._read_at = clock.monotonic() + pause
+        return any(self._damaged.values())
 
     def _unusable(self) -> str:
         """A running server notices neither of these before its next election."""
