@@ -64,8 +64,8 @@ async def main() -> None:
             listed.set()
 
     async def fail(error: Exception) -> None:
-        """A server that is away is tried for ever; a key that all of them refuse is not."""
-        if "authorization" in str(error).lower():
+        """Count refusals. A server that is away is tried for ever, but outdated keys are not."""
+        if isinstance(error, ssl.SSLCertVerificationError) or "authorization" in str(error).lower():
             refusals.append(error)
         if len(refusals) > 2 * len(servers):
             ended.set()

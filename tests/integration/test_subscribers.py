@@ -15,6 +15,8 @@ from holdfast import ids
 from holdfast.bus import jetstream, readers, relay, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import ensure_streams
+from holdfast.config.model import Witness
+from holdfast.console.provision import certificates
 from holdfast.events import Envelope, encode_envelope
 from holdfast.structs import replace
 from tests.support.buses import WITHIN, routed
@@ -186,6 +188,33 @@ async def test_a_key_that_is_taken_back_ends_the_program_with_an_error(
     assert code == 1
     assert "lost for good" in said
     assert "Authorization Violation" in said
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("example", ["subscribe.py", "follow.py"])
+async def test_the_new_authority_of_a_rebuild_ends_the_program_with_an_error(
+    example, make_nats, tmp_path
+):
+    def tls_of(cluster):
+        place = {"alpha": Witness(address="127.0.0.1")}
+        for holder in ("alpha", "reader"):
+            (tmp_path / cluster / holder).mkdir(parents=True)
+        certificates.issue_missing(place, ["reader"], tmp_path / cluster, {})
+        own = tmp_path / cluster / "alpha"
+        return f'\ntls {{ cert_file: "{own}/server.pem", key_file: "{own}/server.key" }}'
+
+    old, reader = tls_of("old"), tmp_path / "old/reader"
+    users = authorization(["reader"], reader)
+    (server,) = make_nats(["alpha"], users + old)
+    command = [sys.executable, str(EXAMPLES / example)]
+    async with _subscriber(command, [server], reader, errors=True) as subscriber:
+        assert await subscriber.line() in ("listening", "following")
+        server.replace(users + tls_of("rebuilt"))
+        server.stop()
+        server.start()
+        code, said = await subscriber.ended()
+    assert code == 1
+    assert "CERTIFICATE_VERIFY_FAILED" in said
 
 
 @pytest.mark.slow
