@@ -1,15 +1,15 @@
-"""From which copy a rebuild begins."""
+"""From which copy, with which machines and with which plan a rebuild begins."""
 
 import json
 
 import msgspec
 import pytest
 
-from holdfast.console.disaster import sources
-from holdfast.console.disaster.survivors import Survivor
+from holdfast.console.disaster import rebuild_plan, sources
+from holdfast.console.disaster.survivors import Machines, Survivor
 from holdfast.errors import HoldfastError
 from holdfast.rescue.mark import MARK, Mark, Rescue
-from tests.unit.shared.config.test_volume_changes import cluster
+from tests.unit.shared.config.test_volume_changes import TEXT, cluster
 
 
 def survivor(node, *, rescued=False, in_sync=False, **superblock):
@@ -62,3 +62,20 @@ def test_only_the_source_counts_in_the_first_record(uuid, instance):
     [record] = sources.records(cluster(), both({"uuid": uuid}, {}), {"data": "beta"}, 100)
     assert (record.in_sync, record.epoch) == (["beta"], 100)
     assert record.members["alpha"].instance == instance
+
+
+def test_a_stored_plan_is_followed_only_if_the_command_asks_for_nothing_else():
+    about = {"id": "1", "source": "beta", "user": "root", "reason": "", "new_records": True}
+    plan = rebuild_plan.Plan(text=TEXT.encode(), blank=[], absent=[], discard=["alpha"], **about)
+    address = cluster().nodes["alpha"].address
+    assert plan.agrees_with({}, [], [])
+    assert plan.agrees_with({"alpha": address}, [], ["alpha"])
+    assert not plan.agrees_with({"alpha": "10.7.7.7"}, [], [])
+    assert not plan.agrees_with({}, ["alpha=fence_ipmilan,ip=10.7.7.8"], [])
+    assert not plan.agrees_with({}, [], ["beta"])
+
+
+def test_new_records_are_refused_while_a_voter_has_no_machine():
+    rebuild_plan.require_all_voters(TEXT, Machines({}, blank=["alpha"], absent=[]))
+    with pytest.raises(HoldfastError, match="need every voter"):
+        rebuild_plan.require_all_voters(TEXT, Machines({}, blank=[], absent=["alpha"]))

@@ -89,14 +89,18 @@ async def rebuild(
     home = _home(named, parsed(source.text()).cluster.name)
     options = dataclasses.replace(options, state=home)
     plan = rebuild_plan.unfinished(home)
-    text = (
-        as_text(plan.text)
-        if plan
-        else cluster_file.with_machines(source.text(), addresses, how.fence)
-    )
-    machines = await survivors.find(parsed(text), user)
+    if plan and not plan.agrees_with(addresses, how.fence, how.discard):
+        report("The plan of an interrupted rebuild is not followed, because this command differs.")
+        plan = None
+    if plan:
+        machines = await survivors.find(parsed(as_text(plan.text)), user)
+        if any(survivor.mark().running() for survivor in machines.survivors.values()):
+            plan = None  # a rescue has come after it
+    if not plan:
+        text = cluster_file.with_machines(source.text(), addresses, how.fence)
+        machines = await survivors.find(parsed(text), user)
     try:
-        if plan and not any(one.mark().running() for one in machines.survivors.values()):
+        if plan:
             report("An interrupted rebuild goes on, with its plan.")
             await confirm("Go on?", yes=yes, dry_run=options.dry_run)
         else:
@@ -179,6 +183,7 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
         with source.keys() as keys:
             if any((await sighting.ask_leader(old, source.place, keys, up)).values()):
                 return replace(plan, new_records=False)
+    rebuild_plan.require_all_voters(text, machines)
     for name in (one for one in up if one not in machines.survivors):
         problem = f"its old machine at {old.places()[name].address} is on, and may run groups"
         raise HoldfastError(problem, place=name, cure="switch it off, or leave it its place")

@@ -67,7 +67,15 @@ async def replace(
 
 async def _status(rollout: Rollout) -> StatusReply:
     try:
-        return await read_status((await rollout.cluster()).bus, LEADER_WITHIN)
+        bus = (await rollout.cluster()).bus
+    except Unreachable as error:
+        error.cure += (
+            ". If the keys are from before a rebuild, give the folder of that rebuild with "
+            "--state. Otherwise `holdfast status` on a surviving host says what to do"
+        )
+        raise
+    try:
+        return await read_status(bus, LEADER_WITHIN)
     except Unreachable as error:
         error.cure = "this needs a majority; without one, run `holdfast rescue`, then `rebuild`"
         raise

@@ -96,7 +96,7 @@ def with_witness_at(text: str, name: str, address: str) -> str:
 
 
 def with_machines(text: str, addresses: dict[str, str], fence: Sequence[str]) -> str:
-    """With other addresses and fence devices for places that it has. Raises HoldfastError."""
+    """The file with other addresses and fence devices for its places. Raises HoldfastError."""
     if not (addresses or fence):
         return text
     tree = _document(text)
@@ -108,7 +108,10 @@ def with_machines(text: str, addresses: dict[str, str], fence: Sequence[str]) ->
         places[name]["address"] = address
     for name, node in _nodes(dict.fromkeys(tree["nodes"], ""), Fencing(fence=tuple(fence))).items():
         if "fence" in node:
-            tree["nodes"][name]["fence"] = node["fence"]
+            # A table of its own would be misplaced if the node is written with dotted keys.
+            devices = tomlkit.array()
+            devices.extend(node["fence"])
+            tree["nodes"][name]["fence"] = devices
     return _checked(tree)
 
 

@@ -1,11 +1,13 @@
 """The plan of a rebuild, which the key folder keeps until it is carried out."""
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
 
 from holdfast.config.volume_check import replicated
 from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.cluster_file import with_machines
 from holdfast.console.deploy.machine import as_text
 from holdfast.console.disaster import sources
 from holdfast.console.disaster.local import currency
@@ -38,6 +40,14 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     recorded: int = 0
     """How many of the rescues are on the record."""
 
+    def agrees_with(
+        self, addresses: dict[str, str], fence: Sequence[str], discard: Sequence[str]
+    ) -> bool:
+        """Whether a command with these arguments asks for nothing else. Raises HoldfastError."""
+        text = as_text(self.text)
+        same_machines = parsed(with_machines(text, addresses, fence)) == parsed(text)
+        return same_machines and set(discard) in (set(), set(self.discard))
+
     def store(self, home: Path) -> None:
         """From now on the command goes on with this plan. Raises OSError."""
         files.store(home / _FILE, self)
@@ -56,6 +66,14 @@ def require_majority(text: str, machines: Machines) -> None:
             problem = "no machine answers there, and the cluster needs a majority of its voters"
             cure = f"start blank machines at those addresses, or give others: {absent[0]}=ADDRESS"
             raise HoldfastError(problem, place=", ".join(absent), cure=cure)
+
+
+def require_all_voters(text: str, machines: Machines) -> None:
+    """Refuse new records without every voter, because new voters wait for all others."""
+    if absent := [name for name in parsed(text).cluster.all_voters() if name in machines.absent]:
+        problem = "no machine answers there, and new records need every voter"
+        cure = f"start a blank machine at that address, or give another: {absent[0]}=ADDRESS"
+        raise HoldfastError(problem, place=", ".join(absent), cure=cure)
 
 
 def lines(plan: Plan, machines: Machines, home: Path) -> list[str]:
