@@ -20,7 +20,7 @@ from holdfast.console.deploy import (
     ports,
 )
 from holdfast.console.deploy.bundle import parsed, read
-from holdfast.console.deploy.drivers import Steps, side_by_side
+from holdfast.console.deploy.drivers import Steps, or_own, side_by_side
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
 from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.restarts import planned, restart_all
@@ -49,7 +49,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
         Holdfast's wheel, or a folder with all wheels, for places without a working Holdfast. The
         default is the package that is installed here. Blank machines then get its dependencies too.
     """
-    async with operation(options, "deploy", package) as rollout:
+    async with operation(options, "deploy", or_own(package)) as rollout:
         await preview(rollout)
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters

@@ -10,6 +10,7 @@ from pathlib import Path
 from holdfast.client.terminal import report
 from holdfast.console.deploy import cluster_file
 from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.drivers import or_own
 from holdfast.console.deploy.flags import NO_FENCING, Fencing
 from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.running import USUAL, Options
@@ -62,7 +63,7 @@ async def add_node(
         automatically.
     """
     name, address = cluster_file.pair(node, "NODE")
-    async with operation(options, f"node add {name}", package) as rollout:
+    async with operation(options, f"node add {name}", or_own(package)) as rollout:
         in_use = await rollout.in_use()
         rollout.text = cluster_file.with_node(in_use, name, address, fencing, distant=distant)
         await add_place(rollout, in_use, name)
@@ -87,7 +88,7 @@ async def add_witness(
         containers, or with the deb or rpm package.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "arbiter=10.0.0.9")
-    async with operation(options, f"witness add {name}", package) as rollout:
+    async with operation(options, f"witness add {name}", or_own(package)) as rollout:
         in_use = await rollout.in_use()
         known = parsed(in_use).witnesses.get(name)
         if known is not None and known.address != address:
@@ -171,7 +172,7 @@ async def replace_witness(
         Do not contact the old machine, because it is permanently off.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "witness=10.0.0.9")
-    async with operation(options, f"witness replace {name}", package) as rollout:
+    async with operation(options, f"witness replace {name}", or_own(package)) as rollout:
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
         if name not in parsed(in_use).witnesses:
             cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"

@@ -215,9 +215,11 @@ class Compose:
 
 
 def driver_for(home: Home, package: Path | None) -> Systemd | Compose:
-    """By how the folder's places are installed. Raises HoldfastError."""
+    """The driver for the way in which the folder's places are installed. Raises HoldfastError."""
     image = home.settings().image
-    return Systemd(package) if image is None else Compose(home, str(package or image))
+    if image is None:
+        return Systemd(package)
+    return Compose(home, image if package in (None, OWN_WHEELS) else str(package))
 
 
 def or_own(package: Path | None) -> Path | None:
