@@ -44,6 +44,18 @@ def test_a_new_group_starts_and_nothing_else_happens() -> None:
     assert effects({"g0": {}}, new) == ["starts g1 on beta", "moves nothing, fences nothing"]
 
 
+def test_a_plan_promises_no_move_that_would_happen_without_it() -> None:
+    on_beta = {"g0": {"nodes": ["beta", "alpha"]}}
+    old, new = cluster(policies=on_beta), cluster(policies={**on_beta, "g1": {}})
+    world = World(old)
+    world.run(20.0)
+    world.kill("beta")
+    world.run(1.6)  # it is suspected, and not yet known to be off
+    answer = foreseen(world, new)
+    assert {decision["group"] for decision in answer["decisions"]} == {"g0", "g1"}
+    assert plan(old, new, answer).promised == {"g1": True}
+
+
 def test_what_runs_changes_later_and_what_may_not_stay_moves() -> None:
     program = {"resources": {"p": ProcessResource(command=["other"])}}
     assert effects({"g0": {}}, cluster(policies={"g0": program})) == [

@@ -22,13 +22,19 @@ from holdfast.console.deploy.drivers import driver_for, side_by_side
 from holdfast.console.deploy.flags import Fencing
 from holdfast.console.deploy.home import Home, locked
 from holdfast.console.deploy.machine import Failed, as_text
-from holdfast.console.deploy.preflight import disturbed, health_problems, lost_copies
+from holdfast.console.deploy.preflight import (
+    disturbed,
+    health_problems,
+    lost_copies,
+    standing_faults,
+)
 from holdfast.console.provision import credentials
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.lease.voter import NO_MEMORY
 from holdfast.structs import replace
 from holdfast.wire import MarkStatus
+from holdfast.wire.pulses import WatchdogReport
 from tests.support.disk_room import only_reserve_left
 from tests.support.documents import DOCS
 from tests.support.signals import signal
@@ -244,6 +250,27 @@ def test_warnings_and_failing_hardware_do_not_stop_a_rollout(probe, state, block
     assert bool(health_problems(status)) is blocks
 
 
+UNARMED = WatchdogReport(armed=False, timeout=0.0, problem="there is no such device")
+
+
+@pytest.mark.parametrize(
+    ("trouble", "borne"),
+    [
+        ({"nodes": [replace(NODE, watchdog=UNARMED, signals=[signal("watchdog")])]}, True),
+        ({"groups": [replace(GROUP, owner=None, phase="held", reported="")]}, True),
+        ({"groups": [replace(GROUP, phase="starting")]}, False),
+        ({"nodes": [replace(NODE, signals=[signal("hung-io-sda")])]}, False),
+        ({"nodes": [replace(NODE, signals=[signal("replica-beta", "degraded")])]}, False),
+        ({"nodes": [replace(NODE, lease_valid=False)]}, False),
+        ({"silent_voters": ["witness"]}, False),
+    ],
+)
+def test_a_rollout_bears_a_harmless_fault_only_if_that_was_there_before(trouble, borne):
+    status = replace(REPLY, **trouble)
+    assert health_problems(status, ignored=standing_faults(REPLY))
+    assert (not health_problems(status, ignored=standing_faults(status))) is borne
+
+
 def test_a_deployment_does_not_wait_for_the_copy_of_a_blank_host():
     cluster = bundle.parsed((DOCS / "examples/postgresql.toml").read_text())
     assert lost_copies(cluster, ["beta"]) == [("orders", "beta")]
@@ -347,3 +374,28 @@ def test_needrestart_is_told_to_leave_every_unit_alone():
         }"""
     said = subprocess.check_output(["perl", "-e", text + restarted, *units], text=True, timeout=30)
     assert said.split() == ["nginx", "holdfaster"]
+
+
+@pytest.mark.parametrize(
+    "alpha",
+    [
+        '[nodes]\nalpha.address = "10.0.0.1"',
+        '[nodes]\nalpha = { address = "10.0.0.1", fence = [{ agent = "fence_old" }] }',
+        '[nodes.alpha]\naddress = "10.0.0.1"\n[[nodes.alpha.fence]]\nagent = "fence_old"',
+        '[nodes.alpha]\naddress = "10.0.0.1"\n[nodes.alpha.bus]\nclient_port = 4223',
+    ],
+)
+def test_a_new_fence_device_fits_however_its_node_is_written(alpha):
+    text = f"""[cluster]
+        name = "shop"
+        voters = ["alpha", "beta", "witness"]
+        fencing = "lease-only"
+        {alpha}
+        [nodes.beta]
+        address = "10.0.0.2"
+        [witnesses.witness]
+        address = "10.0.0.3"
+    """
+    changed = cluster_file.with_machines(text, {}, ["alpha=fence_ipmilan,ip=10.7.7.8"])
+    (device,) = bundle.parsed(changed).nodes["alpha"].fence
+    assert (device.agent, device.options) == ("fence_ipmilan", {"ip": "10.7.7.8"})

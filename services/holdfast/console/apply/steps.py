@@ -114,16 +114,18 @@ async def _offer_present(prepared: Prepared, where: Target, console: Console, *,
 async def _carry_out(
     bus: Bus, where: Target, prepared: Prepared, asked: Asked, console: Console
 ) -> bool:
-    """Each step goes by what the cluster reports, so a second run does what is left."""
+    """Carry the plan out. Each step asks the cluster, so a second run does what is left."""
     new, timeout, steps = prepared.new, asked.timeout, asked.steps
     if prepared.networks:
         flags = {"move": steps.move, "move_if_needed": steps.move_if_needed}
         options = Options(state=where.secrets, timeout=timeout, reason=asked.reason, **flags)
         await networks.change(as_text(new.text), prepared.now.latest, options)
         return True
+    cluster = Running(bus, replace(where, cluster=new.cluster), "config apply", timeout, steps)
+    if prepared.restarts:
+        await cluster.note_standing_faults()
     if not prepared.in_use and not await send(bus, where, new, prepared.now, asked.reason, console):
         return False
-    cluster = Running(bus, replace(where, cluster=new.cluster), "config apply", timeout, steps)
     status = await cluster.status()
     if prepared.restarts:
         await restart_all(cluster, new.cluster, status.configuration)

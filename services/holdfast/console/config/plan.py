@@ -92,16 +92,18 @@ def plan(
     moves: bool = False,
     stopped: Collection[str] = (),
 ) -> Plan:
-    """`answer`: that of `whatif`; None: it could not be asked.
+    """The plan of a change, which promises only what the change causes.
 
-    `steps`: what the command itself does. `moves`: these steps move groups. `stopped`: removed
-    groups that an operator had stopped, of which `whatif` knows nothing.
+    `answer` is that of `whatif`, or None if it could not be asked. `steps` is what the command
+    itself does, and `moves` says that these steps move groups. `stopped` names the removed groups
+    that an operator had stopped, of which `whatif` knows nothing.
     """
     found = differences(old, new)
     if answer is None:
         return Plan(differences=found, effects=list(steps), later=[])
     held = [name for name in new.groups if name in stopped]
-    answer = {**answer, "decisions": [d for d in answer["decisions"] if d["group"] not in held]}
+    caused = [decision for decision in answer["decisions"] if not decision["anyway"]]
+    answer = {**answer, "decisions": [d for d in caused if d["group"] not in held]}
     later = list(_later(old, new, answer))
     effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
     effects += [f"leaves {name} stopped, as before: `holdfast start {name}`" for name in held]

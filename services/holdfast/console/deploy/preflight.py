@@ -15,6 +15,8 @@ from holdfast.structs import replace
 from holdfast.wire import SignalSummary, StatusReply
 
 MOVE_FIRST = "give --move-if-needed: such groups are then switched over first, with a short outage"
+_BEARABLE_EFFECTS = ("resource", "watchdog", "space")
+"""The effects of probes whose faults make a restart of Holdfast's services no more dangerous."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,9 +42,10 @@ class Restart:
 def health_problems(
     status: StatusReply, absent: Collection[str] = (), ignored: Collection[str] = ()
 ) -> list[str]:
-    """What is wrong, maintenance or not. `absent`: places that are known to be away.
+    """The problems in a status, also those that a maintenance excuses.
 
-    `ignored`: probes, groups (`group/NAME`) and volumes (`volume/NAME`) that are left out.
+    `absent` names the places that are known to be away. `ignored` names the probes, groups
+    (`group/NAME`), volumes (`volume/NAME`) and `standing_faults` that are left out.
     """
 
     def counts(signal: SignalSummary) -> bool:
@@ -50,8 +53,7 @@ def health_problems(
         return (
             stops
             and signal.node not in absent
-            and signal.entity not in ignored
-            and signal.probe not in ignored
+            and all(name not in ignored for name in _names(signal))
         )
 
     relevant = replace(
@@ -73,7 +75,11 @@ def health_problems(
             if one.node not in absent and volume_entity(one.pulse.volume) not in ignored
         ],
         nodes=[
-            replace(node, signals=list(filter(counts, node.signals)))
+            replace(
+                node,
+                signals=list(filter(counts, node.signals)),
+                watchdog=None if _watchdog_of(node.node) in ignored else node.watchdog,
+            )
             for node in status.nodes
             if node.node not in absent
         ],
@@ -81,6 +87,44 @@ def health_problems(
     leaving = [f"node {one.node}: {one.leaving}" for one in relevant.nodes if one.leaving]
     migrating = [f"group {one.group} migrates" for one in relevant.groups if one.migration]
     return [*degradations(relevant), *leaving, *migrating]
+
+
+def standing_faults(status: StatusReply) -> set[str]:
+    """The faults that a rollout which begins now does not wait for, because it may be their cure.
+
+    Whatever endangers the majority, a lease or a copy is not among them. They are named as
+    `health_problems` wants it for `ignored`.
+    """
+    down = [
+        group_entity(group.group)
+        for group in status.groups
+        if group.phase in ("held", "stopped") or (group.failed_starts and group.phase != "active")
+    ]
+    unarmed = [
+        _watchdog_of(node.node) for node in status.nodes if node.watchdog and node.watchdog.problem
+    ]
+    signals = [
+        _fault(signal)
+        for node in status.nodes
+        for signal in node.signals
+        if effect_of(signal.probe, signal.layer).name in _BEARABLE_EFFECTS
+    ]
+    return {*down, *unarmed, *signals}
+
+
+def _names(signal: SignalSummary) -> list[str]:
+    """The names by which a signal can be ignored."""
+    kind, _, rest = signal.entity.partition("/")
+    of_group = [group_entity(rest.partition("/")[0])] if kind == "resource" else []
+    return [signal.entity, signal.probe, _fault(signal), *of_group]
+
+
+def _fault(signal: SignalSummary) -> str:
+    return f"{signal.node} {signal.entity} {signal.probe} {signal.state}"
+
+
+def _watchdog_of(node: str) -> str:
+    return f"watchdog/{node}"
 
 
 def lost_copies(cluster: ClusterFile, blank: Collection[str]) -> list[tuple[str, str]]:

@@ -264,7 +264,7 @@ class Rollout:
             )
 
     async def finish(self, *, store: bool = True) -> None:
-        """See that all is healthy, and bring the folder up to date."""
+        """See that nothing is worse than before, and bring the folder up to date."""
         key_rollout.shut_out_former_places(self.home, parsed(self.text))
         outdated = await self.install_keys(self.places)
         await on_each(
@@ -286,7 +286,10 @@ class Rollout:
         key_rollout.warn_of_versions(self.home, outdated)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
+        remaining = await cluster.remaining_faults()
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
+        for fault in remaining:
+            report(f"still wrong: {fault}", style="yellow")
 
     async def install_keys(self, places: list[Place]) -> list[str]:
         """After a change in the key folder. Returns those whose version ignores the list."""

@@ -34,9 +34,11 @@ from holdfast.console.deploy.preflight import (
     obstacles,
     owned,
     risk,
+    standing_faults,
 )
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
+from holdfast.events.fields import group_entity
 from holdfast.events.policies import Scope
 from holdfast.local.stopping import end
 from holdfast.structs import replace
@@ -47,6 +49,8 @@ MAINTENANCE = 900.0
 """Seconds: enough for a restart that times out, and for the way back."""
 RELEASE_WITHIN = 30.0
 """Seconds for which an interrupted command tries to end its maintenance."""
+CURED_WITHIN = 30.0
+"""Seconds for which the end of a rollout waits for the faults that it has found to go away."""
 AGAIN = "see `holdfast status`, correct that, and run this command again"
 Problems = Callable[[StatusReply, StatusReply], list[str]]
 """What is wrong in the second status; the first is from before the step."""
@@ -103,7 +107,10 @@ class Running:
         """Places that are not waited for."""
         self.ignored: set[str] = set()
         """Entities and probes that are not waited for until the last place has restarted."""
-        self.problems: Problems = lambda _, now: health_problems(now, self.absent, self.ignored)
+        self._standing: set[str] | None = None
+        self.problems: Problems = lambda _, now: health_problems(
+            now, self.absent, self.ignored | (self._standing or set())
+        )
         self.cure = AGAIN
         """What `settled` waits to end, and its advice if that lasts."""
         self._restarting = False
@@ -146,8 +153,24 @@ class Running:
             raise HoldfastError(problem, place=self._cluster.name, cure=self.cure)
         return status
 
+    async def note_standing_faults(self) -> None:
+        """Demand from now on only that nothing gets worse than it was at the first call."""
+        if self._standing is None:
+            self._standing = standing_faults(await self.status())
+
+    async def remaining_faults(self) -> list[str]:
+        """The standing faults that the rollout has not cured."""
+
+        def left(status: StatusReply) -> list[str]:
+            return health_problems(status, self.absent, self.ignored) if self._standing else []
+
+        within = min(self.timeout, CURED_WITHIN)
+        cured = await status_where(self.bus, lambda status: not left(status), within)
+        return left(cured or await self.status())
+
     async def permit(self, restarts: list[Restart]) -> StatusReply:
         """The status, unless something in it speaks against these restarts."""
+        await self.note_standing_faults()
         status = await self.status()
         for found in obstacles(restarts, status, self.absent, may_move=self.may_move):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
@@ -224,8 +247,9 @@ class Running:
             await self.settled()
 
     async def undisturbed(self, before: StatusReply, step: str, *, lease: bool = True) -> None:
-        """After a step: wait for a healthy cluster in which no group has moved."""
-        if groups := disturbed(before, await self.settled(before, lease=lease)):
+        """Wait after a step until nothing is worse, and refuse if a running group has moved."""
+        moved = disturbed(before, await self.settled(before, lease=lease))
+        if groups := [name for name in moved if group_entity(name) not in (self._standing or ())]:
             cure = "see `holdfast incidents` for the cause, and run this command again to resume"
             problem = f"moved or restarted while {step}"
             raise HoldfastError(problem, place=", ".join(groups), cure=cure)

@@ -19,6 +19,7 @@ from holdfast.failover_decider.whatif.hosts import ASSUMPTIONS, OF_MIGRATIONS
 from holdfast.failover_decider.whatif.question import Question, parse
 from holdfast.failover_decider.whatif.world import World
 from holdfast.ownership import Phase
+from holdfast.structs import replace
 from holdfast.wire import GroupRequest, MaintenanceRequest, Refused
 
 SLICE = 0.5
@@ -46,6 +47,8 @@ class Made(msgspec.Struct, frozen=True, kw_only=True):
     alternatives: list[Alternative]
     live: bool
     """Its guest would keep running."""
+    anyway: bool = False
+    """The new cluster file is not the cause: the old one leads to this decision, too."""
 
 
 class NotMade(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,7 +107,10 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
 def predict(
     text: str, snapshots: dict[str, Snapshot], new: ClusterFile | None = None
 ) -> Prediction:
-    """`new`: the cluster file that a question about one names. Raises BadQuestion, NoAnswer."""
+    """Answer the question `text`. Raises BadQuestion and NoAnswer.
+
+    `new` is the cluster file that the question names, if it is about one.
+    """
     if not snapshots:
         raise NoAnswer(
             "no decider reported its state",
@@ -125,6 +131,8 @@ def predict(
     _change(world, question, cluster)
     rested = _to_rest(world)
     made, refused, moves, elected = _outcomes(world)
+    if new is not None and made:
+        made = _with_causes(made, snapshots, cluster, new)
     kept = (new or cluster).groups
     groups = _groups(world, before, list(kept))
     return Prediction(
@@ -142,6 +150,23 @@ def predict(
         missing=[place for place in cluster.cluster.all_voters() if place not in snapshots],
         assumptions=ASSUMPTIONS + (OF_MIGRATIONS,) * any(one.live for one in made),
     )
+
+
+def _with_causes(
+    made: list[Made], snapshots: dict[str, Snapshot], old: ClusterFile, new: ClusterFile
+) -> list[Made]:
+    """Mark the decisions for unchanged groups that would also be made without the new file."""
+    unchanged = World(snapshots)
+    _to_rest(unchanged)
+    regardless = {
+        (decision.group, decision.source, decision.target)
+        for decision in _outcomes(unchanged)[0]
+        if old.groups[decision.group] == new.groups.get(decision.group)
+    }
+    return [
+        replace(decision, anyway=(decision.group, decision.source, decision.target) in regardless)
+        for decision in made
+    ]
 
 
 def _change(world: World, question: Question, cluster: ClusterFile) -> None:
