@@ -12,9 +12,10 @@ from holdfast.bus import subjects
 from holdfast.events import decode_data
 from holdfast.events.hands import RecoverySucceeded, ResourceStopped
 from holdfast.wire import PreflightReply, PreflightRequest
+from tests.support.kind_parts import ocf
 from tests.support.nats import free_ports
 from tests.support.recovery_host import BOOT, PATIENCE
-from tests.support.strays import Shop, run
+from tests.support.strays import Shop, ends_before_the_mount, run
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mount")
@@ -85,6 +86,12 @@ async def test_a_stray_ends_before_the_mount(shop, make_bus, nats_server):
         assert (await made.event(ResourceStopped)).causationid
         assert (await made.done("stop", 1, "b")).error == ""
         assert shop.intact()
+
+
+@pytest.mark.slow
+async def test_a_stray_of_an_ocf_agent_ends_before_the_mount(nats_server, make_bus, tmp_path):
+    with ocf(tmp_path) as part:
+        await ends_before_the_mount("ocf", part, nats_server, make_bus, tmp_path)
 
 
 @pytest.mark.slow

@@ -125,7 +125,7 @@ def ocf(folder: Path) -> Iterator[Part]:
     daemon = f'binfile = "/bin/sleep", cmdline_options = "1000", pidfile = "{pid}"'
     yield Part(
         f'agent = "Dummy"\nparameters = {{ state = "{state}" }}',
-        lambda: str(state.stat().st_ino) if state.exists() else "",
+        lambda: str(state.stat().st_ctime_ns) if state.exists() else "",
         state.unlink,
         state.touch,
         'agent = "Dummy"\nparameters = { nothing = 1 }',

@@ -1,5 +1,6 @@
 """A database in miniature for the tests of strays, and a real recovery service around it."""
 
+import asyncio
 import contextlib
 import os
 import signal
@@ -8,6 +9,7 @@ from pathlib import Path
 
 from holdfast.local import mounts
 from tests.support.recovery_host import host
+from tests.support.waiting import until
 
 # As PostgreSQL does, it reads its data at the start, and writes by the full path at its end.
 SERVER = """cd {folder}/data
@@ -57,11 +59,12 @@ class Shop:
         return mounts.at(mounts.read(), str(self.folder / "data")) is not None
 
     @contextlib.asynccontextmanager
-    async def recovery(self, make_bus, server, more: str):
-        """`more` follows the group's file system in the cluster file."""
+    async def recovery(self, make_bus, server, more: str, **options):
+        """A running recovery service. `more` follows the group's file system in its file."""
         groups = (FILES + more).format(folder=self.folder)
         try:
-            async with host(await make_bus([server]), server, self.folder / "host", groups) as made:
+            bus = await make_bus([server])
+            async with host(bus, server, self.folder / "host", groups, **options) as made:
                 yield made
         finally:
             if self.serves():
@@ -69,3 +72,19 @@ class Shop:
                     os.kill(int(self.read("pid")), signal.SIGKILL)
             if self.mounted():
                 run("umount", "--lazy", self.folder / "data")
+
+
+async def ends_before_the_mount(kind, part, nats_server, make_bus, tmp_path):
+    """A test for any kind: what was started by hand is stopped first, and not taken over."""
+    section = part.section.replace("{", "{{").replace("}", "}}")
+    more = f'[groups.web.resources.server]\nkind = "{kind}"\n{section}\n'
+    shop = Shop(tmp_path)
+    async with shop.recovery(make_bus, nats_server, more, profile="tolerant") as made:
+        part.begin()
+        assert (stray := part.runs())
+        starting = asyncio.create_task(made.done("start", 1, "a"))
+        await until(lambda: shop.mounted() or starting.done(), within=120)
+        assert part.runs() != stray
+        assert (await starting).error == ""
+        assert part.runs() not in ("", stray)
+        assert (await made.done("stop", 1, "b")).error == ""

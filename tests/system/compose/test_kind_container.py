@@ -18,7 +18,7 @@ from holdfast.local.stopping import end
 from tests.integration import test_kinds
 from tests.support.container_engine import IMAGE, OwnEngine, own_engine, possible
 from tests.support.kind_parts import Deception, Part
-from tests.support.strays import run
+from tests.support.strays import ends_before_the_mount, run
 from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
 
@@ -284,6 +284,7 @@ class TestLikeEveryKind:
     test_confirmed = staticmethod(test_kinds.test_a_stop_is_confirmed_by_the_kernel)
     test_killed = staticmethod(test_kinds.test_recovery_is_killed_in_the_middle_of_a_start)
     test_absent = staticmethod(test_kinds.test_what_the_node_lacks_is_named_and_is_no_failed_stop)
+    test_stray = staticmethod(ends_before_the_mount)
 
     @pytest.fixture
     def kind(self):

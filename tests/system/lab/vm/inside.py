@@ -23,6 +23,7 @@ from holdfast.structs import replace
 from tests.integration import test_kinds as conformance
 from tests.support import recovery_host
 from tests.support.kind_parts import Deception, Part, forgotten
+from tests.support.strays import ends_before_the_mount
 from tests.support.waiting import gone, until
 from tests.system.lab.ear import PORT
 from tests.system.lab.vm import guest
@@ -40,6 +41,7 @@ PID_FILE = Path("/run/libvirt/qemu/erp.pid")
 test_a_life = conformance.test_a_life
 test_confirmed_by_the_kernel = conformance.test_a_stop_is_confirmed_by_the_kernel
 test_killed_in_a_start = conformance.test_recovery_is_killed_in_the_middle_of_a_start
+test_a_stray_ends_before_the_mount = ends_before_the_mount
 
 
 def shell(command, *, check=True):
