@@ -97,8 +97,9 @@ def a_large_host_keeps_a_useful_share_of_dirty_pages():
     bdi = device.BLOCKS / "nbd0/bdi"
     if not (bdi / "max_bytes").exists():  # before Linux 6.2
         return
-    for host_gib, share in ((25, tuning.LEAST_SHARE), (1, 25)):
-        Path("/proc/sys/vm/dirty_bytes").write_text(str(host_gib << 30))
+    shares = {25600: tuning.LEAST_SHARE, 2048: 12, 1024: tuning.MOST_SHARE, 128: tuning.MOST_SHARE}
+    for host_mib, share in shares.items():
+        Path("/proc/sys/vm/dirty_bytes").write_text(str(host_mib << 20))
         tuning.apply("/dev/nbd0")
         assert int((bdi / "max_ratio").read_text()) == share
         assert int((bdi / "strict_limit").read_text())

@@ -3,6 +3,8 @@
 Each test begins and ends with a healthy cluster, and works with whichever host is the owner.
 """
 
+import sys
+
 import pytest
 
 from tests.support.debian import WHOLE
@@ -10,7 +12,7 @@ from tests.system.apps import software
 from tests.system.apps.client import Client, lost
 from tests.system.apps.site import opened
 from tests.system.whole import firewall, hypervisor
-from tests.system.whole.cluster import GROUP, LONG, Cluster, command
+from tests.system.whole.cluster import GROUP, HOME, LONG, Cluster, command
 
 pytestmark = [
     pytest.mark.apps,
@@ -40,14 +42,25 @@ DEATHS = {
     "data-path": "pkill -KILL -f 'holdfast.storage_replication.[d]ata_path'",
     "device": "nbd-client -d {device}",
 }
+DAMAGE_RECORD = f"""
+systemctl stop holdfast-bus
+block=$(ls /var/lib/holdfast-bus/jetstream/*/streams/KV_ha_volumes/msgs/*.blk | tail -n 1)
+offset=$(grep -abo ha_volumes.{GROUP} "$block" | tail -n 1 | cut -d: -f1)
+printf '\\0' | dd of="$block" bs=1 seek=$((offset + 50)) conv=notrunc status=none
+"""
 EXHAUST_MEMORY = """
-until [ -e /run/enough ]; do dd if=/dev/zero of=large bs=1M count=300 status=none; done &
+kills() { grep oom_kill /proc/vmstat; }
+before=$(kills)
 # Many programs, because a user-mode kernel cannot map much memory for one.
-for _ in $(seq 20); do
-    choom -n 0 -- python3 -c 'import time; room = b"x" * 2**27; time.sleep(20)' &
-done
-wait $(jobs -p | tail -n +2) || true
-touch /run/enough; wait; rm large /run/enough
+hog='import time; room = b"x" * 2**27; print(flush=True); time.sleep(900) # hog'
+while [ "$(kills)" = "$before" ]; do read < <(choom -n 500 -- python3 -c "$hog") || true; done
+pkill -f '# ho[g]$'
+"""
+BESIDE_A_WRITER = f"""
+until [ -e /run/enough ]; do dd if=/dev/zero of=large bs=1M count=300 status=none; done &
+writer=$!
+{EXHAUST_MEMORY}
+touch /run/enough; wait $writer; rm /run/enough
 """
 
 
@@ -168,10 +181,24 @@ def test_the_volume_bears_what_the_plain_disk_bears(cluster, program):
 
 
 def test_the_owner_runs_out_of_memory(cluster):
-    """Programs take memory until the kernel kills some, while another writes to the volume."""
+    """Programs take memory until the kernel kills one of them."""
     with cluster.undisturbed("memory pressure"):
-        cluster.type(f"cd {cluster.mount()[1]}\n{EXHAUST_MEMORY}", cluster.owner)
+        cluster.type(EXHAUST_MEMORY, cluster.owner)
     assert "Out of memory: Killed process" in cluster.owner.console
+
+
+def test_no_commit_is_lost_if_memory_runs_out_while_the_volume_has_a_backlog(cluster):
+    """The host may stall and be fenced, as docs/volumes.md says."""
+    owner, folder = cluster.owner, cluster.mount()[1]
+    with cluster.step("memory pressure beside a writer"):
+        code, said = owner.does(f"cd {folder}\n{BESIDE_A_WRITER}", within=900)
+        assert not code or cluster.site.switched_off == [owner.name], said
+        if code:
+            sys.stdout.write(f"{cluster.site.switched_off.pop()} has stalled, and was fenced\n")
+            cluster.await_takeover()
+            owner.boot()
+        cluster.healthy()
+    cluster.owner.run(f"rm -f {folder}/large")
 
 
 @pytest.mark.parametrize("part", DEATHS)
@@ -185,6 +212,17 @@ def test_dead_storage_is_named_and_mounted_again(cluster, part):
     restarted = [found["resource"] for found in cluster.since(before, "recovery_started")]
     assert (causes, restarted, cluster.owner) == (["filesystem_failed"], ["filesystem"], owner)
     assert "kernel-nbd" not in cluster.site.holdfast("status")
+
+
+def test_replace_cures_a_damaged_record_of_the_witness(cluster):
+    site, cure = cluster.site, "holdfast replace witness"
+    with cluster.undisturbed("a damaged record"):
+        site.witness.run(DAMAGE_RECORD)
+        site.witness.shut_down(within=300)
+        site.witness.boot()
+        site.desk.status(lambda now: any(f"`{cure}`" in line for line in now["wrong"]))
+        assert "has a new store" in cluster.type(f"{cure} --state {HOME} --yes")
+        cluster.healthy()
 
 
 def test_a_paused_owner_is_destroyed_by_fence_virsh(cluster):

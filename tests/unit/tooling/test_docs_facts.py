@@ -17,7 +17,6 @@ from docs.generate.meanings import MEANINGS
 from holdfast.config.check import problems
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
-from holdfast.console.deploy.machine import SERVICES
 from holdfast.events.severity import CRITICAL
 from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES
@@ -209,16 +208,6 @@ def test_the_units_start_services_that_exist_and_spare_the_workloads() -> None:
     assert workloads["KillMode"] == "process"
     names = re.findall(r"^(HOLDFAST_\w+)=", (SYSTEMD / "place.env").read_text(), re.MULTILINE)
     assert names == [f"HOLDFAST_{name}" for name in ("CONFIG", "PLACE", "STATE", "SECRETS")]
-
-
-def test_every_slice_above_a_unit_protects_as_much_memory_as_the_units_below_it() -> None:
-    def low(name: str, section: str) -> int:
-        return int(_unit(name)[section]["MemoryLow"].removesuffix("M"))
-
-    ours = low("system-holdfast.slice.d/00-holdfast.conf", "Slice")
-    assert ours == len({*SERVICES} - {"bus", "web"}) * low("holdfast@.service", "Service")
-    bus = low("holdfast-bus.service", "Service")
-    assert low("system.slice.d/00-holdfast.conf", "Slice") == ours + bus
 
 
 def _unit(name: str) -> configparser.ConfigParser:

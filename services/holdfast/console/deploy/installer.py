@@ -243,6 +243,7 @@ def _write_bus(manifest: Manifest, environment: str) -> None:
 
 
 def _install_units(files: Files, environment: str) -> None:
+    (UNITS / "system.slice.d/00-holdfast.conf").unlink(missing_ok=True)  # of 1.0.0 and before
     for name, text in files.items():
         if name == "systemd/needrestart.conf":
             write_file(NEEDRESTART, text, 0o644)

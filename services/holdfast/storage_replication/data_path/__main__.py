@@ -10,12 +10,14 @@ from holdfast.errors import HoldfastError
 from holdfast.local import block_device
 from holdfast.local.arguments import OneLine, log_level
 from holdfast.local.child_log import Bounded
+from holdfast.local.memory_lock import lock_used_pages
 from holdfast.storage_replication.data_path import member, standalone
 from holdfast.storage_replication.data_path.arguments import parse
 
 
 def main() -> int:
-    """Runs until it is told to stop; returns the exit code."""
+    """Run the data path until it is told to stop, and return the exit code."""
+    lock_used_pages()  # the kernel needs this process to free the memory of written pages
     settings = parse()
     handler = Bounded(sys.stderr)
     name = f"data_path@{settings.volume}"

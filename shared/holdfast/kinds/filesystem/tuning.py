@@ -13,6 +13,9 @@ MOST_DIRTY = 256 << 20
 LEAST_SHARE = 5
 """Per cent of the host's limit on dirty pages. The kernel keeps `MOST_DIRTY` as such a share, and
 applies it to each control group's own limit too. A smaller one slows a service with `MemoryMax`."""
+MOST_SHARE = 20
+"""The largest such share. The data path needs memory to write a page, so the backlog must be gone
+before a growing program has taken the rest."""
 _USUAL_QUEUE = 128, 1280
 _BLOCKS = Path("/sys/block")
 
@@ -21,14 +24,14 @@ def apply(device: str) -> None:
     """Limit the queue and the dirty pages of a device that was just attached."""
     folder = _BLOCKS / Path(device).name
     _limit_requests(folder, *QUEUE)
-    with contextlib.suppress(OSError):  # also refused if the host's own limit is lower
-        (folder / "bdi/max_bytes").write_text(str(MOST_DIRTY))
-        # Without a minimum, a device that was idle has to earn its share first.
-        (folder / "bdi/min_bytes").write_text(str(MOST_DIRTY // 4))
-        if int((folder / "bdi/max_ratio").read_text()) < LEAST_SHARE:
-            (folder / "bdi/max_ratio").write_text(str(LEAST_SHARE))
-            (folder / "bdi/min_ratio").write_text(str(LEAST_SHARE // 4))
+    with contextlib.suppress(OSError):
         (folder / "bdi/strict_limit").write_text("1")
+        with contextlib.suppress(OSError):  # refused if the host's own limit is lower
+            (folder / "bdi/max_bytes").write_text(str(MOST_DIRTY))
+        share = min(max(int((folder / "bdi/max_ratio").read_text()), LEAST_SHARE), MOST_SHARE)
+        (folder / "bdi/max_ratio").write_text(str(share))
+        # Without a minimum, a device that was idle has to earn its share first.
+        (folder / "bdi/min_ratio").write_text(str(share // 4))
 
 
 def reset(device: str) -> None:

@@ -59,7 +59,7 @@ _LIKE_THE_UNITS = f"""
 cd {CGROUPS}; echo +cpu +memory >cgroup.subtree_control
 mkdir holdfast.slice holdfast-workloads.service
 echo +cpu +memory >holdfast-workloads.service/cgroup.subtree_control
-echo 1000 >holdfast.slice/cpu.weight; echo 480M >holdfast.slice/memory.low
+echo 1000 >holdfast.slice/cpu.weight
 echo $PPID >holdfast.slice/cgroup.procs; echo -900 >/proc/$PPID/oom_score_adj
 """
 """What systemd gives Holdfast's services. They inherit it from the machine's agent."""
