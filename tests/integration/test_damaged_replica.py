@@ -18,19 +18,25 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
-REVISIONS = {"first": 1, "ledger": 2, "last": 3}
+
+@pytest.fixture(params=[("first", "ledger", "ledger", "last"), ("ledger", "ledger")])
+def revisions(request):
+    """The group and the revision of each write. JetStream reads a single key differently."""
+    return [(group, revision) for revision, group in enumerate(request.param, 1)]
 
 
 @pytest.fixture
-async def bus(nats_cluster, make_bus):
+async def bus(nats_cluster, make_bus, revisions):
     """A bus whose witness has a damaged record of the group `ledger`."""
     alpha, _, witness = nats_cluster
     bus = await make_bus([alpha])
     await ensure_streams(bus, 3)
     await writable(bus, OWNERSHIP_BUCKET)
-    for group in REVISIONS:
-        await written(OwnershipStore(bus), OwnershipRecord(group=group, epoch=1), 0)
-    await until(lambda: witness.has_stored(OWNERSHIP_STREAM, b"ha_ownership.last"))
+    current = {}
+    for group, revision in revisions:
+        record = OwnershipRecord(group=group, epoch=revision)
+        current[group] = await written(OwnershipStore(bus), record, current.get(group, 0))
+    await until(lambda: witness.has_stored(OWNERSHIP_STREAM, f'"epoch":{revision}'.encode()))
     witness.stop()
     flip_bit_of_record(witness.folder, OWNERSHIP_STREAM, "ledger")
     witness.start()
@@ -60,14 +66,14 @@ async def watched(bus):
         await end(watch)
 
 
-async def test_a_damaged_replica_is_found_and_neither_hides_a_record_nor_blocks_its_change(bus):
+async def test_a_damaged_replica_is_found_and_hides_and_blocks_nothing(bus, revisions):
     found = [await damaged(bus, server) for server in ("alpha", "beta", "witness")]
     assert found == [False, False, True]
     # Each watch gets the damaged replica with a chance of one in three.
-    assert await asyncio.gather(*(watched(bus) for _ in range(20))) == [REVISIONS] * 20
+    assert await asyncio.gather(*(watched(bus) for _ in range(20))) == [dict(revisions)] * 20
 
-    changed = OwnershipRecord(group="ledger", epoch=2)
-    assert await written(OwnershipStore(bus), changed, REVISIONS["ledger"]) == 4
+    changed = OwnershipRecord(group="ledger", epoch=9)
+    assert await written(OwnershipStore(bus), changed, dict(revisions)["ledger"]) > len(revisions)
 
 
 async def test_a_server_can_be_spared_only_while_the_others_are_a_majority(nats_cluster, make_bus):

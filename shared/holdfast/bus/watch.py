@@ -70,6 +70,8 @@ class Watch:
         if self._seen:
             start = {"deliver_policy": "by_start_sequence", "opt_start_seq": self._seen + 1}
         async with _consumer(self._bus, self._bucket, start) as (inbox, created):
+            if not self._seen and _hides_its_only_value(created):
+                return
             if not created.get("num_pending"):
                 self._loaded()
             await self._deliver(inbox, caught_up=not created.get("num_pending"))
@@ -128,8 +130,17 @@ async def replica_is_damaged(bus: Bus, bucket: str, server: str) -> bool | None:
             settings = _CURRENT_VALUES | {"headers_only": True}
             async with _consumer(bus, bucket, settings) as (inbox, created):
                 if created.get("cluster", {}).get("leader", server) == server:
-                    return await _ends_early(inbox, created.get("num_pending", 0))
+                    promised = created.get("num_pending", 0)
+                    return _hides_its_only_value(created) or await _ends_early(inbox, promised)
     return None
+
+
+def _hides_its_only_value(created: dict[str, Any]) -> bool:
+    """Whether a new consumer of the current values has none, although the bucket was written.
+
+    No key is ever deleted. A replica answers so if it has one key, whose value is damaged.
+    """
+    return not created.get("num_pending") and created.get("delivered", {}).get("stream_seq", 0) > 0
 
 
 async def _ends_early(inbox: Subscription, promised: int) -> bool:

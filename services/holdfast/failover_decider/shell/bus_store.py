@@ -21,8 +21,9 @@ from holdfast.service import Runtime
 
 TRIED_AFTER, TRIED_EVERY = 10.0, 300.0
 """Seconds without the server until its store is tried, and between two tries."""
-READ_EVERY, READ_WHILE_DAMAGED = 300.0, 10.0
+READ_EVERY, READ_IN_DOUBT = 300.0, 15.0
 """Seconds between two readings of the records. A reading costs each voter some synced writes."""
+_BUCKETS = (OWNERSHIP_BUCKET, VOLUMES_BUCKET)
 _log = logging.getLogger("holdfast.decider")
 
 
@@ -33,7 +34,7 @@ class BusStore:
         self._rt = runtime
         self._store: Path | None = None
         self._try_at = 0.0
-        self._read_at = clock.monotonic() + READ_WHILE_DAMAGED
+        self._read_at = clock.monotonic() + READ_IN_DOUBT
         self._damaged: dict[str, bool] = {}
 
     async def problem(self) -> str:
@@ -62,12 +63,14 @@ class BusStore:
     async def _has_damaged_record(self) -> bool:
         """Whether the last reading has found one. The server itself never looks for such damage."""
         if clock.monotonic() >= self._read_at:
-            for bucket in (OWNERSHIP_BUCKET, VOLUMES_BUCKET):
+            sound = 0
+            for bucket in _BUCKETS:
                 with contextlib.suppress(BusError):
                     found = await replica_is_damaged(self._rt.bus, bucket, self._rt.place)
                     if found is not None:
                         self._damaged[bucket] = found
-            pause = READ_WHILE_DAMAGED if any(self._damaged.values()) else READ_EVERY
+                        sound += not found
+            pause = READ_EVERY if sound == len(_BUCKETS) else READ_IN_DOUBT
             self._read_at = clock.monotonic() + pause
         return any(self._damaged.values())
 
