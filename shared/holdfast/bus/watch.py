@@ -70,7 +70,7 @@ class Watch:
         if self._seen:
             start = {"deliver_policy": "by_start_sequence", "opt_start_seq": self._seen + 1}
         async with _consumer(self._bus, self._bucket, start) as (inbox, created):
-            if not self._seen and _hides_its_only_value(created):
+            if not self._seen and _hides_its_values(created):
                 return
             if not created.get("num_pending"):
                 self._loaded()
@@ -131,14 +131,14 @@ async def replica_is_damaged(bus: Bus, bucket: str, server: str) -> bool | None:
             async with _consumer(bus, bucket, settings) as (inbox, created):
                 if created.get("cluster", {}).get("leader", server) == server:
                     promised = created.get("num_pending", 0)
-                    return _hides_its_only_value(created) or await _ends_early(inbox, promised)
+                    return _hides_its_values(created) or await _ends_early(inbox, promised)
     return None
 
 
-def _hides_its_only_value(created: dict[str, Any]) -> bool:
+def _hides_its_values(created: dict[str, Any]) -> bool:
     """Whether a new consumer of the current values has none, although the bucket was written.
 
-    No key is ever deleted. A replica answers so if it has one key, whose value is damaged.
+    No key is ever deleted. A replica with a damaged record can answer so.
     """
     return not created.get("num_pending") and created.get("delivered", {}).get("stream_seq", 0) > 0
 
