@@ -9,6 +9,8 @@ from holdfast.bus.streams import CALL_TIMEOUT, OWNERSHIP_STREAM, VOLUMES_STREAM
 from holdfast.bus.subjects import EVENT_STREAM
 
 MOST_LAG = 1000
+DAMAGED_RECORD = "has a damaged record"
+"""The part of a voter's notice by which `replace` knows that a restart would not help."""
 _HEARD_WITHIN = 5_000_000_000
 """Nanoseconds, as JetStream reports them."""
 Report = Mapping[str, Any]

@@ -204,11 +204,11 @@ def _set_store_aside() -> str:
     return str(store.rename(f"{store}.replaced-{_stamp()}")) if store.exists() else ""
 
 
-def renew_store(files: Files, reported: bool, spared: bool) -> str:
+def renew_store(files: Files, reported: bool, damaged: bool, spared: bool) -> str:
     """Cure a nats-server that is unwell, or `reported` so, and return what was done.
 
-    If a restart does not help, the server gets an empty store. That is refused unless it is
-    `spared`, which means that the other voters alone keep the records.
+    If a restart does not help, or a record is `damaged`, the server gets an empty store. That is
+    refused unless it is `spared`, which means that the other voters alone keep the records.
     """
     manifest = manifest_of(files)
 
@@ -227,8 +227,7 @@ def renew_store(files: Files, reported: bool, spared: bool) -> str:
     emptied = manifest["voter"] and not (_store() / "jetstream").exists()
     if not (reported or emptied) and recovers():
         return ""
-    # A server with a damaged record calls itself well, before and after a restart.
-    if emptied or not (spared and bus_is_well(manifest)):
+    if not damaged:
         control("restart")
         if recovers():
             return "its nats-server was restarted"

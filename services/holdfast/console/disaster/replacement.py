@@ -1,13 +1,15 @@
 """The steps that give a place a new machine, disk, store or address."""
 
+import asyncio
 import contextlib
 
 import msgspec
 
 from holdfast.bus import replicas
 from holdfast.client import recording
-from holdfast.client.leader import LEADER_WITHIN, status_where
+from holdfast.client.leader import LEADER_WITHIN, POLL, status_where
 from holdfast.client.terminal import report
+from holdfast.clock import monotonic
 from holdfast.console import auditing, fencing, membership
 from holdfast.console.deploy import disaster_steps
 from holdfast.console.deploy.bundle import parsed
@@ -134,12 +136,14 @@ class Replacement:
         rollout, name = self._rollout, self._name
         cluster = await rollout.cluster()
         spared = await _store_can_be_spared(rollout, name)
-        reported = f"the nats-server of {name} " in (await cluster.status()).notices.get(name, "")
+        notice = (await cluster.status()).notices.get(name, "")
+        reported = f"the nats-server of {name} " in notice
+        damaged = replicas.DAMAGED_RECORD in notice
         remote, files = (
             rollout.home.remote(rollout.text, name),
             rollout.home.bundle(rollout.text, name),
         )
-        if done := await remote.run(disaster_steps.renew_store, files, reported, spared):
+        if done := await remote.run(disaster_steps.renew_store, files, reported, damaged, spared):
             report(f"{name}: {done}")
 
     async def _give_new_keys(self) -> None:
@@ -178,9 +182,12 @@ class Replacement:
 
 
 async def _store_can_be_spared(rollout: Rollout, name: str) -> bool:
-    """Whether the other voters alone keep all records. It is False if the streams do not say."""
-    cluster = await rollout.cluster()
-    with contextlib.suppress(HoldfastError):
-        streams = await replicas.reports(cluster.bus)
-        return all(replicas.can_spare(stream, name) for stream in streams)
+    """Whether the other voters alone keep all records. An election is waited out."""
+    cluster, deadline = await rollout.cluster(), monotonic() + LEADER_WITHIN
+    while monotonic() < deadline:
+        with contextlib.suppress(HoldfastError):
+            streams = await replicas.reports(cluster.bus)
+            if all(replicas.can_spare(stream, name) for stream in streams):
+                return True
+        await asyncio.sleep(POLL)
     return False

@@ -13,7 +13,7 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.bus import damaged_store, replicas
 from holdfast.bus.errors import BusError
-from holdfast.bus.replicas import kept_by_others, lacks
+from holdfast.bus.replicas import DAMAGED_RECORD, kept_by_others, lacks
 from holdfast.bus.subjects import OWNERSHIP_BUCKET, VOLUMES_BUCKET
 from holdfast.bus.watch import replica_is_damaged
 from holdfast.local.writable import unwritable
@@ -55,7 +55,7 @@ class BusStore:
             )
         if await self._has_damaged_record():
             return (
-                f"the nats-server of {rt.place} has a damaged record, so the cluster can survive "
+                f"the nats-server of {rt.place} {DAMAGED_RECORD}, so the cluster can survive "
                 f"fewer further losses: check that disk, and run `holdfast replace {rt.place}`"
             )
         return ""
