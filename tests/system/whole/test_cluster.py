@@ -257,6 +257,7 @@ def test_a_frozen_owner_is_reset_by_its_watchdog(cluster, watched):
         cluster.await_takeover()
         assert frozen.restarts == before + 1
     assert cluster.last("lease_revoked")["proof"] == "watchdog_expired"
+    frozen.cut_power()  # a user-mode kernel can crash when it restarts from an interrupt
     cluster.bring_back(frozen)
 
 
