@@ -123,7 +123,7 @@ async def _carry_out(
         return True
     cluster = Running(bus, replace(where, cluster=new.cluster), "config apply", timeout, steps)
     if prepared.restarts:
-        await cluster.note_standing_faults()
+        cluster.note_standing_faults(await cluster.status())
     if not prepared.in_use and not await send(bus, where, new, prepared.now, asked.reason, console):
         return False
     status = await cluster.status()

@@ -153,25 +153,27 @@ class Running:
             raise HoldfastError(problem, place=self._cluster.name, cure=self.cure)
         return status
 
-    async def note_standing_faults(self) -> None:
+    def note_standing_faults(self, status: StatusReply) -> None:
         """Demand from now on only that nothing gets worse than it was at the first call."""
         if self._standing is None:
-            self._standing = standing_faults(await self.status())
+            self._standing = standing_faults(status)
 
     async def remaining_faults(self) -> list[str]:
         """The standing faults that the rollout has not cured."""
+        if not self._standing:
+            return []
 
         def left(status: StatusReply) -> list[str]:
-            return health_problems(status, self.absent, self.ignored) if self._standing else []
+            return health_problems(status, self.absent, self.ignored)
 
         within = min(self.timeout, CURED_WITHIN)
         cured = await status_where(self.bus, lambda status: not left(status), within)
-        return left(cured or await self.status())
+        return [] if cured else left(await self.status())
 
     async def permit(self, restarts: list[Restart]) -> StatusReply:
         """The status, unless something in it speaks against these restarts."""
-        await self.note_standing_faults()
         status = await self.status()
+        self.note_standing_faults(status)
         for found in obstacles(restarts, status, self.absent, may_move=self.may_move):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         return status
