@@ -1,6 +1,7 @@
 # One image for every service: docker run IMAGE holdfast.<service> [options]
 
-FROM python:3.11-slim AS builder
+ARG BASE=python:3.11-slim
+FROM $BASE AS builder
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ROOT_USER_ACTION=ignore
 # No pip in the environment itself: it is copied whole into the final image, which installs nothing.
 RUN python3 -m venv --without-pip /opt/holdfast
@@ -10,12 +11,13 @@ COPY pyproject.toml constraints.txt ./
 RUN python3 -c "import tomllib; p = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*p['dependencies'], *(one for extra in ('host', 'web', 'snmp', 'apprise') for one in p['optional-dependencies'][extra]), sep='\n')" > requirements.txt \
     && pip --python /opt/holdfast/bin/python install \
         --constraint constraints.txt --requirement requirements.txt
-COPY README.md LICENSE ./
+COPY README.md CHANGELOG.md SECURITY.md LICENSE ./
+COPY docs docs
 COPY shared shared
 COPY services services
 RUN pip --python /opt/holdfast/bin/python install --no-deps .
 
-FROM python:3.11-slim
+FROM $BASE
 # The fence agents and SNMP's programs are unpacked, not installed: their packages depend on Perl and
 # on the libraries of all clouds. Debian 12 has the agents in one package, later releases in one each.
 ARG FENCE_AGENTS="apc apc_snmp eaton_snmp idrac ilo3 ilo4 ilo5 imm ipmilan ipmilanplus pve redfish virsh vmware_rest"

@@ -10,7 +10,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help demo check quick test suite docs generate dist
 .PHONY: compose-demo collected test-loaded test-newest test-oldest constraints soak-all trace-backends
-.PHONY: simulate crash-replay soak bench docs-serve tag-check wheel packages manual image clean
+.PHONY: simulate crash-replay soak bench docs-serve tag-check wheel packages manual image image-arm64 clean
 
 help: ## this list; CONTRIBUTING.md names the rarer targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -159,9 +159,9 @@ tag-check:
 wheel: $(STAMP)
 	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
 
-# A deb for Debian 12 and for 13, and an rpm for RHEL 9, each linted (Debian: git lintian rpm rpmlint).
+# A deb for Debian 12 and for 13, and an rpm for RHEL 9, for x86-64 and arm64 (Debian: git lintian rpm rpmlint).
 packages: $(STAMP)
-	$(BIN)/python packaging/builder.py --lint
+	$(BIN)/python packaging/builder.py --lint --for x86_64 --for aarch64
 
 manual: docs
 	mkdir -p dist
@@ -172,6 +172,16 @@ image:
 	mkdir -p dist
 	docker build --quiet --tag holdfast:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) .
 	docker save --output dist/holdfast-$(VERSION)-image.tar holdfast:$(VERSION)
+
+# It has the same tag, so that all machines of a cluster name one image. On another processor it
+# needs qemu-user-static. The tag is then given back to the image that had it.
+image-arm64:
+	mkdir -p dist
+	docker build --quiet --platform linux/arm64 --build-arg BASE=arm64v8/python:3.11-slim --tag holdfast:$(VERSION)-arm64 \
+	    --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) .
+	before=$$(docker images --quiet holdfast:$(VERSION)); docker tag holdfast:$(VERSION)-arm64 holdfast:$(VERSION); \
+	docker save --output dist/holdfast-$(VERSION)-image-arm64.tar holdfast:$(VERSION); saved=$$?; \
+	if [ -n "$$before" ]; then docker tag $$before holdfast:$(VERSION); else docker rmi holdfast:$(VERSION); fi; exit $$saved
 
 clean:
 	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist site

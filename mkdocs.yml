@@ -30,7 +30,10 @@ nav:
       - Fencing: docs/fencing.md
       - docs/notifications.md
       - docs/protect.md
+      - docs/protected-services.md
       - docs/protect-guest.md
+      - On every node: docs/follow.md
+      - docs/migrating.md
       - Storage: docs/storage.md
       - docs/operate.md
       - docs/rehearse.md
@@ -51,6 +54,7 @@ nav:
           - docs/compose.md
           - docs/manual-setup.md
           - Virtual nodes: docs/virtual-nodes.md
+          - In a cloud: docs/cloud.md
           - docs/uninstall.md
       - Services:
           - docs/applications.md
@@ -89,6 +93,7 @@ nav:
           - docs/networks.md
           - docs/firewall.md
           - Voters: docs/voters.md
+          - A light witness: docs/witness.md
           - Tuning: docs/tuning.md
           - docs/security.md
           - docs/keys.md
@@ -103,6 +108,10 @@ nav:
   - Design:
       - docs/architecture.md
       - docs/design/invariants.md
+      - docs/design/leases.md
+      - docs/design/failover.md
+      - docs/design/writes.md
+      - docs/design/resync.md
       - Contracts: docs/design/contracts.md
       - docs/design/signed-requests.md
       - docs/design/trust.md
@@ -136,6 +145,7 @@ nav:
           - docs/evidence/simulation.md
           - docs/evidence/simulation-figures.md
           - docs/evidence/network-soak.md
+          - docs/evidence/far-witness.md
           - docs/evidence/volumes-proof.md
           - Drills: docs/evidence/drills.md
           - docs/evidence/year.md
@@ -159,6 +169,7 @@ nav:
           - Growth: docs/benchmarks/growth.md
       - Contributing:
           - The code and its tests: CONTRIBUTING.md
+          - SECURITY.md
           - tests/simulation/scenarios/README.md
           - tests/simulation/README.md
           - tests/simulation/model/README.md

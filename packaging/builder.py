@@ -1,6 +1,7 @@
-"""`python packaging/builder.py [--out FOLDER] [--lint] [SYSTEM...]`: Holdfast's deb and rpm.
+"""`python packaging/builder.py [--out FOLDER] [--for PROCESSOR]... [--lint] [SYSTEM...]`
 
-docs/design/packaging.md says what they contain. Run it in the project's environment, as any user.
+It builds the debs and the rpm, which docs/design/packaging.md describes. Run it in the project's
+environment, as any user.
 """
 
 import argparse
@@ -8,6 +9,7 @@ import email
 import gzip
 import hashlib
 import inspect
+import itertools
 import os
 import re
 import shutil
@@ -30,6 +32,8 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 SYSTEMS = ("deb12", "deb13", "el9")
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+PROCESSORS = {"x86_64": "amd64", "aarch64": "arm64"}
+"""Each with Debian's name for it. Each package has the wheels for all: clusters may mix them."""
 EXTRAS = ("host", "web", "snmp", "apprise")
 WITHOUT_WHEEL = ("nkeys==",)
 """Published as source alone. They must be pure Python."""
@@ -53,7 +57,13 @@ def main() -> None:
     parser.add_argument("systems", nargs="*", metavar="SYSTEM", help=f"of {', '.join(SYSTEMS)}")
     parser.add_argument("--out", type=Path, default=ROOT / "dist", metavar="FOLDER")
     parser.add_argument("--lint", action="store_true", help="also run lintian and rpmlint")
+    parser.add_argument(
+        "--for", dest="processors", action="append", choices=PROCESSORS, help="default: this one"
+    )
     arguments = parser.parse_args()
+    processors = arguments.processors or [os.uname().machine]
+    if processors[0] not in PROCESSORS:
+        parser.error(f"there is no package for {processors[0]}; choose one with --for")
     systems = list(dict.fromkeys(arguments.systems or SYSTEMS))
     if unknown := set(systems) - set(SYSTEMS):
         parser.error(f"there is no package for {min(unknown)}; choose from {', '.join(SYSTEMS)}")
@@ -66,11 +76,13 @@ def main() -> None:
         add_installer(common)
         add_help(common)
         values = release_values()
-        for system in systems:
-            tree = shutil.copytree(common, Path(room, system))
+        for system, processor in itertools.product(systems, dict.fromkeys(processors)):
+            tree = shutil.copytree(common, Path(room, f"{system}-{processor}", "tree"))
+            target = {"PROCESSOR": processor, "ARCHITECTURE": PROCESSORS[processor]}
             build = build_rpm if system == "el9" else build_deb
-            package = build(tree, values | {"SYSTEM": system}, arguments.out.resolve())
-            if arguments.lint:
+            package = build(tree, values | target | {"SYSTEM": system}, arguments.out.resolve())
+            shutil.rmtree(tree.parent)
+            if arguments.lint and processor == processors[0]:  # the others have the same files
                 lint(package)
             sys.stdout.write(f"{package}\n")
 
@@ -113,18 +125,18 @@ def build_wheels(folder: Path, *sources: str | Path) -> None:
 
 
 def downloads() -> Path:
-    """A folder of the cache with the wheels of all dependencies, for all of PYTHONS."""
-    wanted = {python: pins(python) for python in PYTHONS}
+    """A folder of the cache with the wheels of all dependencies, for all targets."""
+    wanted = {target: pins(*target) for target in itertools.product(PYTHONS, PROCESSORS)}
     folder = CACHE / hashlib.sha256(repr((wanted, PLATFORMS)).encode()).hexdigest()[:12]
     if not folder.exists():
         CACHE.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=CACHE) as room:
-            sources = {one for one in wanted[PYTHONS[0]] if one.startswith(WITHOUT_WHEEL)}
+            sources = {one for one in min(wanted.items())[1] if one.startswith(WITHOUT_WHEEL)}
             build_wheels(Path(room, "wheels"), *sources)
-            for python, pinned in wanted.items():
+            for (python, processor), pinned in wanted.items():
                 run(
                     *(sys.executable, "-m", "pip", "download", "--quiet", "--no-deps"),
-                    *(f"--platform={one}_x86_64" for one in PLATFORMS),
+                    *(f"--platform={one}_{processor}" for one in PLATFORMS),
                     *(f"--python-version={python}", "--only-binary=:all:", f"--dest={room}/wheels"),
                     *(one for one in pinned if one not in sources),
                 )
@@ -133,12 +145,12 @@ def downloads() -> Path:
     return folder
 
 
-def pins(python: str) -> list[str]:
+def pins(python: str, processor: str) -> list[str]:
     """What Holdfast needs under that Python. pip would answer for the Python that runs it."""
     lines = (ROOT / "constraints.txt").read_text().split()
     tested = {canonicalize_name(Requirement(line).name): line for line in lines}
     target = {"python_version": python, "python_full_version": f"{python}.0"}
-    target["platform_machine"] = "x86_64"
+    target["platform_machine"] = processor
     pending = [("holdfast", extra) for extra in EXTRAS]
     found: set[str] = set()
     while pending:
@@ -204,7 +216,8 @@ def build_deb(tree: Path, values: Values, out: Path) -> Path:
     write(tree / "DEBIAN/md5sums", "".join(sums))
     for name in ("control", "postinst", "prerm", "triggers"):
         write(tree / "DEBIAN" / name, fill(f"deb/{name}", values))
-    package = out / f"holdfast_{values['VERSION']}-1~{values['SYSTEM']}_amd64.deb"
+    file = f"holdfast_{values['VERSION']}-1~{values['SYSTEM']}_{values['ARCHITECTURE']}.deb"
+    package = out / file
     # Wheels are compressed already.
     run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", tree, package)
     return package
@@ -218,7 +231,8 @@ def build_rpm(tree: Path, values: Values, out: Path) -> Path:
     (tree / "usr/share/zsh/vendor-completions").rename(tree / "usr/share/zsh/site-functions")
     top = tree.with_name("rpmbuild")
     write(top / "holdfast.spec", fill("rpm/holdfast.spec", values))
-    run("rpmbuild", "-bb", "--target=x86_64", f"--define=_topdir {top}", top / "holdfast.spec")
+    target = f"--target={values['PROCESSOR']}"
+    run("rpmbuild", "-bb", target, f"--define=_topdir {top}", top / "holdfast.spec")
     [built] = top.glob("RPMS/*/*.rpm")
     return Path(shutil.copy(built, out))
 

@@ -40,6 +40,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # `released` reads the models of the released commits
       - name: make test
         run: |
           useradd --create-home tester

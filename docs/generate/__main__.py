@@ -6,6 +6,7 @@ from docs.generate import (
     causes,
     commands,
     configuration,
+    doctor,
     events,
     fence_agents,
     metrics,
@@ -22,4 +23,6 @@ configuration.write(DOCS)
 (DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")
 (DOCS / "causes.md").write_text(causes.page(), encoding="utf-8")
 (DOCS / "fence-agents.md").write_text(fence_agents.page(), encoding="utf-8")
+checks = DOCS / "doctor.md"
+checks.write_text(doctor.with_table(checks.read_text("utf-8")), encoding="utf-8")
 (DOCS / "rules.md").write_text(rules.page(), encoding="utf-8")

@@ -76,6 +76,9 @@ MEANINGS: dict[str, dict[str, str]] = {
         "addresses": "as for a node",
         "machine": "as for a node; a node's name if it runs on that node",
         "bus": "ports of its nats-server",
+        "runs_as": "makes it a [light witness](witness.md): one `container`, or one service of an "
+        "ordinary `user`",
+        "rescue_port": "where it tells old machines of a rescue; default: 8476",
     },
     "Bus": {
         "client_port": "services and operators connect here",
@@ -92,7 +95,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "on every place with a vote, mode 0600. The node's own monitor reads it too, to ask the "
         "management board for its sensors. Blanks and quotes around a "
         'value are not part of it: quote one that ends with a blank: `password="..."`',
-        "timeout": "time limit for one run of the agent",
+        "timeout": "time limit for one run of the agent; by default longer if the agent's own "
+        "waits add up to more",
         "accept_unproven_off": "`true` uses an agent whose `off` is "
         "[no proof](fencing.md#agents-whose-off-is-no-proof), at the risk that a group runs twice",
     },
@@ -204,6 +208,13 @@ MEANINGS: dict[str, dict[str, str]] = {
         "group: such as `7d`; default `never`",
         "rehearse_without": "resources and checks that a rehearsal "
         "[leaves out](rehearse.md#what-needs-the-network), such as `mailer` or `app/http-2`",
+        "follows": "a service that [runs on every node](follow.md); the group goes only where it "
+        "works",
+    },
+    "Followed": {
+        "unit": "a systemd unit that must be active",
+        "process": "the name of a process that must exist, as `pgrep -x` takes it",
+        "checks": "checks that must pass; each node runs them for itself",
     },
     "LocalRecovery": {
         "attempts": "restarts allowed within `window`; then the group moves",

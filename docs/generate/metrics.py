@@ -12,6 +12,8 @@ generated from `shared/holdfast/telemetry/metrics.py`.
 _TAIL = """
 The third column is the name that Prometheus shows after OpenTelemetry's exporters.
 
+- The series of a removed group, volume or place are no longer sent. Prometheus shows their last
+  values for up to five minutes.
 - All metrics have the resource attributes `service.name`, `host.name` and `holdfast.cluster`. One
   that is not about a node has its sender in the attribute `holdfast.node`.
 - Counters and the histogram are sent with 0 for every group, node and cause as soon as a service

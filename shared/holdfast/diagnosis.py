@@ -202,7 +202,7 @@ class Diagnosis:
     @property
     def text(self) -> str:
         """The cause and its finding, in one sentence without a full stop."""
-        return f"{self.cause.sentence}: {self.signal.reason}"[:1000]
+        return f"{self.cause.sentence}: {self.signal.reason}"
 
     def event(self, node: str, group: str = "", resource: str = "") -> CauseDiagnosed:
         """The diagnosis as the data of an event."""

@@ -5,9 +5,9 @@ The state folder is that of `HOLDFAST_STATE`.
 
 import os
 import sys
-import time
 from pathlib import Path
 
+from holdfast.clock import changed_within
 from holdfast.local.state_folder import ALIVE
 
 FRESH = 5.0
@@ -16,11 +16,9 @@ FRESH = 5.0
 def is_alive(state: Path, service: str) -> bool:
     """Whether the service touched its file within FRESH seconds."""
     try:
-        touched = (state / service / ALIVE).stat().st_mtime
+        return changed_within(state / service / ALIVE, FRESH)
     except OSError:
         return False
-    # Both are wall clock; a step of it costs one verdict, not safety.
-    return abs(time.time() - touched) < FRESH
 
 
 def main() -> int:

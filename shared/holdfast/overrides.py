@@ -12,6 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import Epoch, EventId, Name, Reason
 from holdfast.events.policies import Scope
+from holdfast.prose import Bounded
 
 OVERRIDES_KEY = "_standing"
 """No name of a group begins with an underscore."""
@@ -20,7 +21,7 @@ MAX_SWITCHOVERS = 32
 UnixTime = Annotated[float, Meta(ge=0, le=1e10)]
 
 
-class Mark(msgspec.Struct, frozen=True, kw_only=True):
+class Mark(Bounded, frozen=True, kw_only=True):
     """One maintenance or quarantine. At most one of a kind for each thing."""
 
     kind: Literal["maintenance", "quarantine"]
@@ -31,6 +32,8 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
     operator: Annotated[str, Meta(max_length=100)] = ""
     network: bool = False
     """Of the cluster's maintenance: the network may be away, and leases last until its end."""
+    hosts: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
+    """Of work at the main site: the distant hosts, whose leases alone last."""
     id: EventId
     """The operator's request, or the refusal or signal, that it follows from."""
     incident: EventId

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 from holdfast.healthcheck import is_alive
@@ -34,3 +35,18 @@ class OwnFiles:
         folders = list(filter(os.path.exists, [*folders, Path(MOUNTS)] if mounts else folders))
         folders += [_RUN] if mounts else []
         return next(filter(None, map(unwritable, folders)), "")
+
+
+def missing_for_page(place: str, files: Iterable[str]) -> str:
+    """Return which file the place lacks to serve the web page; empty if it lacks none. Blocks.
+
+    Only a service of systemd can tell, since a container sees other files than the page's does.
+    """
+    for file in files if "INVOCATION_ID" in os.environ else ():
+        try:
+            os.stat(file)
+        except FileNotFoundError:
+            return f"{place} serves no web page, because {file} is missing: copy that file there"
+        except OSError:
+            continue  # only root may look into its folder
+    return ""

@@ -17,10 +17,11 @@ from holdfast.events.fields import (
     ResourceName,
 )
 from holdfast.events.ownership import MoveKind
+from holdfast.prose import Bounded
 
 
 class Phase(StrEnum):
-    """Where the group stands; docs/design/contracts.md has the table of what leads where."""
+    """Where the group stands; docs/design/failover.md has the table of what leads where."""
 
     STOPPED = "stopped"
     FENCING = "fencing"
@@ -30,7 +31,7 @@ class Phase(StrEnum):
     HELD = "held"
 
 
-class Intent(msgspec.Struct, frozen=True, kw_only=True):
+class Intent(Bounded, frozen=True, kw_only=True):
     """A move in progress, stored before its first side effect."""
 
     id: IntentId
@@ -71,7 +72,7 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Of `arrived`: seconds for which the guest had been paused when this was written."""
 
 
-class MigrationEnd(msgspec.Struct, frozen=True, kw_only=True):
+class MigrationEnd(Bounded, frozen=True, kw_only=True):
     """How a live migration ended: with a `pause`, `called_off`, or `booted`."""
 
     incident: EventId
@@ -92,7 +93,7 @@ class Precaution(msgspec.Struct, frozen=True, kw_only=True):
     signal: EventId
 
 
-class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
+class OwnershipRecord(Bounded, frozen=True, kw_only=True):
     """The value stored under the group's name in `ha_ownership`."""
 
     group: GroupName

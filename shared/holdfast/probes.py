@@ -10,8 +10,6 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Self
 
-ASKS_FOR_RESTART = "asks for a restart, as planned"
-"""Ends the reason of the failure with which `folders` passes an operator's request to recovery."""
 _FAILED = ("failed",)
 _BAD = ("degraded", "failed")
 _NOT_OK = ("degraded", "failed", "unknown")
@@ -34,15 +32,20 @@ class Effect:
     critical: tuple[str, ...] = ()
     explanatory: bool = False
     """The probe looks for causes in a machine or a guest, and not whether a service works."""
+    of_resource: bool = False
+    """The probe says whether a resource works."""
     advisory: bool = False
     """Only `failed` makes the node a worse choice for a group."""
 
 
 # fmt: off
-_RESOURCE = Effect(name="resource", notified=("degraded", "unknown"),
+_RESOURCE = Effect(name="resource", of_resource=True, notified=("degraded", "unknown"),
     stops_rollout=_BAD,  # a check that cannot tell may need a key of the next version
     exemption="the restart is notified, or the diagnosis that withholds it")
 _FILESYSTEM = replace(_RESOURCE, name="filesystem", stops_rollout=_FAILED)
+_PAUSE = Effect(name="pause", fails_status=(), stops_rollout=(),
+    notified=_BAD, notified_after=300.0)
+_LEFT_DOWN = Effect(name="left-down", stops_rollout=(), critical=_BAD)
 _FAULT = Effect(name="fault")
 _STEP = Effect(name="step", notified=(),
     exemption="an event of its own is notified, such as `node_suspected` or `volume_member_lost`")
@@ -65,9 +68,12 @@ _WATCHDOG = Effect(name="watchdog", notified_after=5.0,
     fails_status=_FAILED, stops_rollout=_FAILED, notified=_FAILED)
 _DUPLICATE = Effect(name="duplicate", notified_after=5.0, critical=_FAILED,
     fails_status=_FAILED, stops_rollout=_FAILED, notified=_FAILED)
+_RESCUE = replace(_DUPLICATE, name="rescue", notified_after=0.0)
 _RISK = Effect(name="risk", fails_status=_BAD, stops_rollout=(), notified=_BAD)
 _STANDBY = Effect(name="standby", fails_status=(), stops_rollout=(), notified=_BAD,
     failed_after=20.0, notified_after=120.0)  # a standby is not ready while its group is set up
+_INSTANCE = Effect(name="instance", fails_status=("degraded",), stops_rollout=(), notified=_BAD,
+    notified_after=20.0)  # `failed` fails `status` only if no standby is left
 _DIFFERENCE = Effect(name="difference", fails_status=(), stops_rollout=(), notified=_BAD,
     notified_after=3600.0)  # hosts are upgraded and configured one after another
 _REHEARSAL = Effect(name="rehearsal", fails_status=(), stops_rollout=(), notified=_BAD)
@@ -136,6 +142,8 @@ class ProbeName(StrEnum):
         "The monitor's cluster file has the resource, so that its checks can run.")
     ADDRESS = ("address", "application", "monitor", _RESOURCE,
         "A service address is on its interface, and the interface is up.")
+    PROVIDER = ("provider-<address>", "application", "monitor", _RISK,
+        "A cloud's API answers the node, and routes the address to it if it runs there.")
     CONTAINER = ("container", "application", "monitor", _RESOURCE,
         "The resource's containers run, and pass their own health checks.")
     FILESYSTEM = ("filesystem", "application", "monitor recovery", _FILESYSTEM,
@@ -144,6 +152,10 @@ class ProbeName(StrEnum):
         "Data folders are mounted from their volume.")
     SYSTEMD = ("systemd", "application", "monitor", _RESOURCE,
         "The resource's systemd unit is active.")
+    PAUSED = ("paused", "application", "monitor", _PAUSE,
+        "No person, package or rule of its own is restarting the resource.")
+    LEFT_DOWN = ("left-down", "application", "monitor", _LEFT_DOWN,
+        "No restart waits for a person's `systemctl start`, or for the package manager's end.")
     VM = ("vm", "application", "monitor", _RESOURCE,
         "A virtual machine runs, according to its QEMU process and libvirt.")
     SECOND_LOOK = ("second-look", "application", "recovery", _STEP,
@@ -152,6 +164,8 @@ class ProbeName(StrEnum):
         "No resource runs without a recorded order; one that did was stopped.")
     READINESS = ("readiness", "application", "recovery", _STANDBY,
         "The node could run a group that is stopped there.")
+    INSTANCE = ("instance", "application", "recovery", _INSTANCE,
+        "The node's instance of the service that a group `follows` works.")
     LOCAL_DATA = ("local-data", "application", "recovery", _RISK,
         "A group's units and guests keep no data on the node's own disks.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
@@ -274,6 +288,14 @@ class ProbeName(StrEnum):
         "The node's recovery and storage_replication run.")
     FILES = ("files", "application", "monitor failover_decider", _LATENT,
         "The place has its keys and its Python, and Holdfast's folders take new files.")
+    REBOOT = ("reboot", "application", "monitor failover_decider", _LATENT,
+        "An installed place's units are enabled, and its votes and records are on a local disk.")
+    CLOCK = ("clock", "application", "failover_decider", _LATENT,
+        "A voter's clock is within five minutes of the others', as signed requests need.")
+    OPERATORS = ("operators", "application", "failover_decider", _LATENT,
+        "A voter can read its list of operators, and no other voter has a newer one.")
+    SYNC = ("sync", "storage", "failover_decider", _LATENT,
+        "A voter's disk has synced a write within a second at some time in the last five minutes.")
     FENCE_AGENTS = ("fence-agents", "hardware", "failover_decider", _LATENT,
         "A voter has the fence agents of the other nodes, and their secret files.")
     VOTERS = ("voters", "network", "failover_decider", _FAULT,
@@ -281,7 +303,9 @@ class ProbeName(StrEnum):
     CLUSTER_FILE = ("cluster-file", "application", "monitor", _CONFIGURATION,
         "The cluster file is valid and applied, and no service must restart for it.")
     CERTIFICATES = ("certificates", "application", "monitor", _EXPIRY,
-        "No certificate of the place or of a nats-server expires soon.")
+        "No certificate of the place, of a nats-server or of a running resource expires soon.")
+    RESCUE = ("rescue", "application", "monitor", _RESCUE,
+        "No other host has left the cluster to rescue a group.")
     RECORDS = ("records", "storage", "failover_decider", _FAULT,
         "The buckets that hold the ownership records are intact.")
     INPUTS = ("inputs", "storage", "failover_decider", _FAULT,
@@ -313,6 +337,8 @@ class ProbeName(StrEnum):
     # fmt: on
 
 
+WORKED_ON = (ProbeName.PAUSED, ProbeName.LEFT_DOWN)
+"""The probes whose signal says that others are at work on a resource."""
 _FAMILIES = tuple(one for one in ProbeName if one.pattern != one.value)
 _EFFECTS: dict[str, Effect] = {one: one.effect for one in ProbeName}
 

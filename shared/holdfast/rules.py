@@ -69,6 +69,12 @@ class Rule(StrEnum):
     OWNER_RUNS_IT_STILL = "owner_runs_it_still"
     """A stop had no effect and the group is healthy, so it counts as active on its owner again."""
 
+    # The service that a group follows fails
+    INSTANCE_FAILED = "instance_failed"
+    """The owner's instance of the service that the group `follows` has failed, so it moves."""
+    NO_HEALTHY_INSTANCE = "no_healthy_instance"
+    """The group stays with a failed instance, until that or another node's instance works."""
+
     # A group still serves, but its host is failing or a neighbour starves it
     HOST_FAILING = "host_failing"
     """The owner's hardware, storage or hypervisor is failing, so the group is switched over."""

@@ -35,3 +35,14 @@ PRIMARY = "primary"
 
 class Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Base of every section: an unknown key is an error."""
+
+
+def left_out(section: msgspec.Struct, key: str) -> bool:
+    """Return whether the file left out a key whose default is a float.
+
+    Such a key holds the very object of its default, and a number that was read never does. A
+    section that was encoded and decoded again names all its keys.
+    """
+    fields = section.__struct_fields__
+    default = section.__struct_defaults__[fields.index(key) - len(fields)]
+    return getattr(section, key) is default

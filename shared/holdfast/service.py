@@ -12,15 +12,18 @@ from collections.abc import Awaitable, Callable, Coroutine
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from msgspec import UNSET
+
 from holdfast import ids
 from holdfast.applied.cluster_file import InUse, in_use
 from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.stored import Home
 from holdfast.bus import own_server
 from holdfast.bus.bus import Bus
-from holdfast.bus.credentials import bus_of, path_of
+from holdfast.bus.credentials import bus_of, path_of, server_places
 from holdfast.bus.decoding import Rejects
 from holdfast.bus.paths import Paths
+from holdfast.codes import Code
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData
@@ -97,10 +100,16 @@ class Runtime:
             cluster,
             self.place,
             lambda to, network: path_of(
-                cluster, self.place, self.service, settings.secrets, to=to, network=network
+                cluster,
+                self.place,
+                self.service,
+                settings.secrets,
+                to=to,
+                network=network,
+                bound=bool(cluster.networks),
             ),
         )
-        """The networks beside the bus; a service that needs them calls `paths.start`."""
+        """The direct connections beside the bus; a service that needs them calls `paths.start`."""
         self.telemetry = _telemetry_of(cluster, self.place, self.service)
         """None: no collector is configured."""
         self.outbox = Outbox(
@@ -254,7 +263,8 @@ async def _serve(
     outbox = rt.spawn(rt.outbox.run(), "outbox")
     rt.spawn(rt.bus.leader_changes.follow(), "leaders of streams")
     dial = functools.partial(bus_of, rt.cluster, rt.place, rt.service, rt.secrets)
-    rt.spawn(own_server.prefer(rt.bus, dial), "own server")
+    places, voters = server_places(rt.cluster, rt.place), rt.cluster.cluster.all_voters()
+    rt.spawn(own_server.prefer(rt.bus, dial, places, voters), "own server")
     try:
         if before_bus:
             rt.spawn(rt.bus.connect(), "connect")
@@ -338,7 +348,7 @@ def _announce(rt: Runtime) -> None:
             service=rt.service,
             place=rt.place,
             file=str(aside.file)[-400:],
-            reason=aside.reason[:1000],
+            reason=aside.reason,
             events_kept=aside.kept,
             deleted=[old.name for old in aside.deleted[:16]],
         )
@@ -346,8 +356,9 @@ def _announce(rt: Runtime) -> None:
 
 
 def _publish_stopped(rt: Runtime) -> None:
-    reason = f"failure: {rt.failure!r}"[:1000] if rt.failure else "asked to"
-    stopped = ServiceStopped(service=rt.service, place=rt.place, reason=reason)
+    reason = f"failure: {rt.failure!r}" if rt.failure else "asked to"
+    code = Code.SERVICE_FAILED if rt.failure else UNSET
+    stopped = ServiceStopped(service=rt.service, place=rt.place, reason=reason, code=code)
     rt.emit(stopped, entity=service_entity(rt.place, rt.service))
 
 

@@ -1,6 +1,6 @@
-"""Timing profiles (how long a lease lasts, when silence is suspicious) and back-off, in seconds."""
+"""Timing profiles, readings of a machine's clocks, and back-off, all in seconds."""
 
-from datetime import datetime
+from datetime import UTC, datetime
 
 import msgspec
 
@@ -86,6 +86,40 @@ LONGEST_TTL = max(timing.ttl for timing in PROFILES.values())
 
 for _timing in PROFILES.values():
     _timing.check()
+
+
+SMALLEST_STEP = 0.1
+"""Seconds. A smaller difference between two clocks comes from reading them one after the other."""
+
+
+class Clocks(msgspec.Struct, frozen=True, kw_only=True):
+    """One reading of a machine's clocks. It is stored with any wall time from which a wait counts.
+
+    A later reading in the same boot tells how much time has really passed, however the wall clock
+    was set meanwhile, and also if another process takes it.
+    """
+
+    boot: str = ""
+    """The kernel's boot id; empty if only the wall time is known."""
+    monotonic: float = 0.0
+    wall: float
+
+    @property
+    def time(self) -> str:
+        """Return the wall time in RFC 3339, in UTC and with microseconds."""
+        then = datetime.fromtimestamp(self.wall, UTC)
+        return then.isoformat(timespec="microseconds").replace("+00:00", "Z")
+
+    def seconds_since(self, then: "Clocks") -> float:
+        """Return the time that has passed. Between boots it is wall time, and may be negative."""
+        if self.boot and self.boot == then.boot:
+            return self.monotonic - then.monotonic
+        return self.wall - then.wall
+
+    def step_since(self, then: "Clocks") -> float:
+        """Return by how much the wall clock was set forward: add that to the times noted `then`."""
+        step = self.wall - then.wall - max(0.0, self.seconds_since(then))
+        return step if abs(step) >= SMALLEST_STEP else 0.0
 
 
 def wall_seconds(since: str, until: str) -> float:

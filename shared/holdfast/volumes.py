@@ -6,18 +6,21 @@ that may be late. JetStream API used: $KV.ha_volumes.<volume> and
 $JS.API.CONSUMER.CREATE.KV_ha_volumes.*
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
-from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
+from holdfast.bus.debts import Debts
 from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.subjects import VOLUMES_BUCKET
 from holdfast.bus.watch import Watch
+from holdfast.events import Draft
 from holdfast.events.fields import MAX_MEMBERS, Epoch, NodeName, VolumeName
+from holdfast.prose import Bounded, prose
+from holdfast.timing import Clocks
 
 _PREFIX = f"$KV.{VOLUMES_BUCKET}."
 Members = Annotated[list[NodeName], Meta(max_length=MAX_MEMBERS)]
@@ -70,15 +73,17 @@ class Restoring(msgspec.Struct, frozen=True, kw_only=True):
     """The command that repeats the restore."""
 
 
-class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):
+class AcceptedLoss(Bounded, frozen=True, kw_only=True):
     """An operator's word: this member may be promoted although it lacks acknowledged writes."""
 
     node: NodeName
     operator: Annotated[str, Meta(max_length=100)]
-    stated: Annotated[str, Meta(max_length=1000)]
+    stated: Annotated[str, prose()]
     """What the operator was told would be lost."""
     at: Annotated[str, Meta(max_length=40)] = ""
     """Wall time (RFC 3339) of its node, which alone may go by it: it holds `LOSS_VALID_FOR`."""
+    clocks: Clocks | msgspec.UnsetType = msgspec.UNSET
+    """That node's clocks at the same moment. An earlier version leaves it out."""
 
 
 class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -135,20 +140,25 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
 class VolumeStore:
     """The bucket `ha_volumes`: one record per volume."""
 
-    def __init__(self, bus: Bus) -> None:
-        self._bus = bus
+    def __init__(self, bus: Bus, debts: Debts | None = None) -> None:
+        self._bus, self._debts = bus, debts or Debts()
         self._decoder = msgspec.json.Decoder(VolumeRecord)
 
-    async def compare_and_set(self, record: VolumeRecord, revision: int, *, timeout: float) -> int:
+    async def compare_and_set(
+        self, record: VolumeRecord, revision: int, *, timeout: float, owes: Sequence[Draft] = ()
+    ) -> int:
         """Write the record if its volume still stands at `revision` (0: it must not exist yet).
 
         Returns the new revision. Raises Conflict, StoreRefused or BusUnavailable (not written), or
-        BusTimeout: it may have been written. `timeout` in seconds.
+        BusTimeout: it may have been written. `timeout` in seconds. `owes` has the events that are
+        due once it is written.
         """
-        payload = msgspec.json.encode(record)
-        return await jetstream.compare_and_set(
-            self._bus, _PREFIX + record.volume, payload, revision, timeout=timeout
-        )
+        subject = _PREFIX + record.volume
+        return await self._debts.write(self._bus, subject, record, revision, timeout, owes)
+
+    def owes(self, event: str) -> bool:
+        """Return whether a stored record has the event of this id, and it is still to be told."""
+        return any(owed.id == event for owed in self._debts.due())
 
     async def watch(
         self, handler: Callable[[VolumeRecord, int], None], loaded: Callable[[], None]
@@ -160,6 +170,7 @@ class VolumeStore:
         """
 
         def receive(key: str, value: bytes, revision: int) -> None:
+            self._debts.seen(key, value, revision)
             record = decode(value, self._decoder)
             if isinstance(record, Bad):
                 self._bus.reject(_PREFIX + key, record.kind, record.reason)

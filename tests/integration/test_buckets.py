@@ -95,7 +95,7 @@ async def test_a_bucket_that_is_missing_is_not_made_anew(
         with pytest.raises(BucketsLost, match="is missing") as raised:
             await deciders.of(place).ensure()
         assert raised.value.place == stream
-        assert "failures.md" in raised.value.cure
+        assert "holdfast manual failures" in raised.value.cure
     assert stream not in await made_at(bus)
 
 

@@ -236,11 +236,14 @@ async def test_what_was_sent_while_cut_off_is_never_delivered(
         sent += 1
         assert sent < 40
     assert sent > 5
-    # What the frozen server has in its socket it may still read, but must find nobody to tell.
     # `ready` is cleared a few turns of the loop after `connected` has become false.
     await until(lambda: not (sender.ready.is_set() or receiver.ready.is_set()))
-    server.thaw()
+    # A thawed server may read its old socket after the receiver is back, which no client can
+    # prevent. A new server gets only what the sender would send again.
+    await asyncio.to_thread(server.kill)
+    await asyncio.to_thread(server.start)
     await until(lambda: sender.ready.is_set() and receiver.ready.is_set())
+    await receiver.flush()
     await sender.publish("ha.pulse.alpha", pulse(1000.0))
     await until(lambda: 1000.0 in seen)
     assert seen == [1000.0]

@@ -10,6 +10,7 @@ import pytest
 import pytest_asyncio
 
 from tests.support.cluster import RunningCluster
+from tests.support.cluster_fixture import running
 from tests.support.kills import (
     FAILOVER_STEPS,
     FAILOVER_VICTIMS,
@@ -38,6 +39,15 @@ def case(*about: str):
 
 CASES = [case(step, *victim) for step in FAILOVER_STEPS for victim in FAILOVER_VICTIMS]
 RECOVERY_CASES = [case(step, victim) for step in RECOVERY_STEPS for victim in RECOVERY_VICTIMS]
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def cluster(request, tmp_path_factory):
+    """A cluster of the given profile, whose ledger is killed once for each case."""
+    folder = tmp_path_factory.mktemp("cluster")
+    made = RunningCluster(folder, profile=request.param, attempts=50, any_moves=True)
+    async with running(made) as started:
+        yield started
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

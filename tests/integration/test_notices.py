@@ -3,7 +3,9 @@
 import asyncio
 import json
 import shutil
+import time
 from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,7 @@ from holdfast.notifier.shell import alerts
 from holdfast.notifier.shell.notices import CUT_OFF_AFTER
 from holdfast.wire.notifier import TroublesReply
 from tests.support.alertmanager import alertmanager
+from tests.support.clocks import step_clock
 from tests.support.cluster import eventually
 from tests.support.mail import MailServer, mail_server
 from tests.support.nats import MakeServers
@@ -239,3 +242,23 @@ async def test_alerts_last_through_a_takeover_and_a_restart_of_alertmanager_with
         await cluster.leader.ready.wait()
         await cluster.comes_back(key)
         await manager.fires({"holdfast_group_held"}, within=TAKEOVER)
+
+
+@pytest.mark.parametrize("error", [7200, -7200])
+async def test_a_trouble_begins_when_it_is_recorded_whatever_the_leaders_clock_says(
+    make_nats: MakeServers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: int
+) -> None:
+    async with notifiers(make_nats, tmp_path, "") as cluster:
+        await cluster.start("alpha")
+        await troubles(cluster)
+        began = time.time()
+        with monkeypatch.context() as wrong:
+            step_clock(wrong, error)
+            await cluster.goes_down(START)
+
+        async def is_open() -> bool:
+            return bool((await troubles(cluster)).troubles)
+
+        await eventually(is_open, "the incident is a trouble")
+        (trouble,) = (await troubles(cluster)).troubles
+        assert began - 60 < datetime.fromisoformat(trouble.since).timestamp() <= time.time()

@@ -33,7 +33,7 @@ from holdfast.local.stopping import end
 from holdfast.notifier.core import notifications
 from holdfast.notifier.core.ordering import TakeoverGate
 from holdfast.notifier.shell.delivered import Delivered, MemoryLost
-from holdfast.notifier.shell.delivery import MAX_WAITING, RETRY_FOR, Delivery, Outcome, Ticket
+from holdfast.notifier.shell.delivery import MAX_WAITING, Delivery, Outcome, Ticket
 from holdfast.notifier.shell.intake import ACK_WAIT, MAX_ACK_PENDING, Intake
 from tests.support.nats import MakeServers, NatsServer, free_ports
 from tests.support.users import authorization
@@ -91,9 +91,7 @@ def delivery(folder: Path, name: str, settings: Any, reports: Reports) -> Delive
         if not isinstance(data, ChannelState):
             reports.append((data, about))
 
-    return Delivery(
-        name, settings.open(Path()), memory, report, wait=at_once, age=lambda about: 0.0
-    )
+    return Delivery(name, settings.open(Path()), memory, report, wait=at_once)
 
 
 @asynccontextmanager
@@ -395,6 +393,7 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
 ) -> None:
     said: list[Outcome] = []
     left = 30.0
+    monkeypatch.setattr("holdfast.notifier.shell.delivery.RETRY_FOR", left)
 
     def wait(attempt: int) -> float:
         if attempt == 3:  # the day ends
@@ -409,7 +408,6 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
         memory,
         lambda data, about: said.append(data),
         wait=wait,
-        age=lambda about: RETRY_FOR - left,
     )
     await _delivered(one, NOTABLE[0])
     failed, state = said

@@ -15,6 +15,7 @@ from holdfast.local.stopping import end
 from holdfast.notifier.shell import intake
 from holdfast.notifier.shell.delivery import Ticket
 from holdfast.notifier.shell.takeover import FETCHED_WITHIN, WORKER, Takeover
+from tests.support.clocks import step_clock
 from tests.support.nats import MakeServers
 from tests.support.notifiers import Notifiers, notifiers
 from tests.support.users import bus_as
@@ -28,7 +29,8 @@ class Notifier:
 
     def __init__(self, bus: Bus, place: str) -> None:
         self.taken: list[int] = []
-        takeover = Takeover(bus, place)
+        self.leader = ""
+        takeover = Takeover(bus, place, lambda: self.leader)
         self.intake = intake.Intake(bus, [self], lambda _: True, bus.reject, (), takeover.pinned)
         work = (self.intake.run(), takeover.announce(), takeover.stand_by())
         self.tasks = [asyncio.create_task(one) for one in work]
@@ -101,6 +103,23 @@ async def test_a_suspicion_that_the_lost_notifier_was_given_counts(
     await world.record(NodeCleared(node="gamma", boot="b", silent_for=1.5), "node/gamma")
     await until(lambda: len(beta.taken) >= 3)
     assert beta.taken == [1, 2, 3]
+
+
+async def test_a_suspicion_that_looks_old_counts_only_from_the_leader(
+    pair: tuple[Notifiers, Notifier, Notifier], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, alpha, beta = pair
+    await end(*alpha.tasks)
+    for _ in range(3):
+        step_clock(monkeypatch, -7200)
+        suspicion = asyncio.create_task(_suspect(world, "alpha"))
+        await asyncio.sleep(0)  # it has its time now
+        step_clock(monkeypatch, 7200)
+        await suspicion
+        await asyncio.sleep(0.3)
+    assert beta.taken == []
+    beta.leader = "/test/alpha/failover_decider"
+    await until(lambda: beta.taken[:1] == [1])
 
 
 async def test_the_suspicion_of_another_host_takes_nothing_away(

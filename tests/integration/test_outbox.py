@@ -16,6 +16,7 @@ from holdfast.local.stopping import end
 from holdfast.outbox.outbox import Outbox
 from holdfast.structs import replace
 from tests.support.buses import MakeBus
+from tests.support.clocks import step_clock
 from tests.support.events import draft
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.record import assert_whole, stored
@@ -167,10 +168,12 @@ async def run_and_kill(url: str, folder: Path, *, after: int) -> list[str]:
     return lines.decode().rpartition("\n")[0].split("\n")
 
 
-@pytest.mark.parametrize("restarts", [True, False], ids=["a host returns", "at the same time"])
+@pytest.mark.parametrize(("restarts", "late"), [(False, False), (True, False), (False, True)])
 async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_whole(
-    nats_server, make_bus, make_outbox, tmp_path, restarts
+    nats_server, make_bus, make_outbox, tmp_path, monkeypatch, restarts, late
 ):
+    if late:
+        monkeypatch.setattr("holdfast.outbox.outbox.OVERDUE", 0.0)
     bus = await make_bus([nats_server])
     await ensure_streams(bus, 1)
     heard = await bus.client.subscribe("ha.events.group_held")
@@ -179,6 +182,7 @@ async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_w
     before, _, *after = (lost.emit(one).id for one in (draft(1), owed, draft(2), draft(3)))
     successor = Outbox(tmp_path / "other", source="/test/beta/test", bus=bus)
     successor.emit(owed)
+    step_clock(monkeypatch, -7200)  # which makes no event younger
     for outbox in [successor] if restarts else [successor, lost]:
         running = asyncio.create_task(outbox.run())
         assert await outbox.flush(PATIENCE)
@@ -195,4 +199,4 @@ async def test_an_owed_event_in_two_spools_is_stored_once_and_both_chains_stay_w
     record = await stored(bus)
     assert [one.id for one in record] == [owed.id, before, *after]
     assert_whole(record)
-    assert heard.pending_msgs == (1 if restarts else 2)
+    assert heard.pending_msgs == (1 if restarts or late else 2)

@@ -1,13 +1,14 @@
 """Paths between real servers that no route joins: what arrives has come over a path."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator
 
 import msgspec
 import pytest
 
 from holdfast import clock
-from holdfast.bus import subjects
+from holdfast.bus import paths, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.paths import Paths
 from holdfast.config.model import ClusterFile
@@ -15,6 +16,7 @@ from holdfast.local.stopping import end
 from holdfast.sections import PRIMARY
 from holdfast.wire import Claim, LeaseRequest, LeaseTerm, MonitorPulse, RecoveryPulse, Vote
 from tests.support.buses import MakeBus
+from tests.support.cluster import eventually
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.waiting import until
 
@@ -36,7 +38,7 @@ class TwoPlaces:
     """alpha speaks, beta listens; each on a server of its own that does not know the other."""
 
     def __init__(self, here: Bus, there: Bus, servers: list[NatsServer]) -> None:
-        self.there, self.servers = there, servers
+        self.here, self.there, self.servers = here, there, servers
         self.locals: list[str] = []
         self.heard: list[MonitorPulse | RecoveryPulse] = []
         self.asked = 0
@@ -116,8 +118,29 @@ async def test_without_any_path_the_error_is_the_buss_and_paths_come_back(two: T
     await until(two.all_up, what="both paths are up again")
 
 
-async def test_one_network_needs_no_connection(two: TwoPlaces) -> None:
-    single = msgspec.structs.replace(CLUSTER, networks={})
-    spawned: list[str] = []
-    Paths(two.there, single, "alpha", two._dial).start(lambda work, name: spawned.append(name))
-    assert not spawned
+async def test_one_network_has_a_path_only_while_the_bus_fails(two, monkeypatch) -> None:
+    monkeypatch.setattr(paths, "SPARE_FOR", 0.2)
+    dialled: list[Bus] = []
+
+    def dial(place: str, network: str) -> Bus:
+        dialled.append(two._dial(place, network))
+        return dialled[-1]
+
+    async def answered() -> bool:
+        with contextlib.suppress(BusError):
+            return bool(await single.ask("beta", CLAIM, Vote, timeout=5.0))
+        return False
+
+    single = Paths(two.here, msgspec.structs.replace(CLUSTER, networks={}), "alpha", dial)
+    tasks: list[asyncio.Task[None]] = []
+    single.start(lambda work, name: tasks.append(asyncio.create_task(work, name=name)))
+    try:
+        await two.there.serve(subjects.lease("beta"), LeaseRequest, two.vote)
+        await two.there.flush()
+        assert not dialled
+        await eventually(answered, "the voter answers over a spare path")
+        await single.beat(sent := pulse(), within=1.0)
+        await until(lambda: two.heard == [sent], what="the pulse takes that path, too")
+        await until(lambda: not any(bus.connected for bus in dialled), what="the path is closed")
+    finally:
+        await end(*tasks)

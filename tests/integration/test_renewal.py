@@ -13,6 +13,8 @@ from holdfast.bus.certificates import RenewedContext, Validity, ending
 from holdfast.bus.credentials import bus_of
 from holdfast.client.connection import Unreachable, connect
 from holdfast.config.load import load
+from holdfast.console.cli import build
+from holdfast.console.frame.process import run
 from holdfast.console.provision import certificates
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
@@ -96,6 +98,31 @@ def test_the_authority_lasts_as_long_as_what_it_signs(tmp_path: Path) -> None:
     (tmp_path / "ca" / "ca.key").unlink()
     with pytest.raises(HoldfastError, match="authority is not here"):
         certificates.renew(places, [], tmp_path, {})
+
+
+def test_a_renewal_makes_the_certificates_of_an_earlier_version_last(tmp_path):
+    file, keys = write_cluster_file(tmp_path, []), tmp_path / "keys"
+
+    def init(flags):
+        return run(build(), f"init --config {file} --out {keys} {flags}".split())
+
+    def days_left(name="alpha/server.pem"):
+        certificate = x509.load_pem_x509_certificate((keys / name).read_bytes())
+        return (certificate.not_valid_after_utc - datetime.now(UTC)).days + 1
+
+    assert init("--tls --certificate-days 5") == 2
+    assert not keys.exists()
+    with patch.object(certificates, "CA_DAYS", 825):
+        assert init("--tls") == 0
+    assert certificates.needless_end(keys)
+    assert init("--renew") == 0
+    assert days_left() == days_left("alpha/ca.pem") == days_left("operator/client.pem") == 36_500
+    assert certificates.needless_end(keys) is None
+
+    assert init("--renew --certificate-days 365") == init("--renew") == 0
+    assert (days_left(), certificates.needless_end(keys)) == (365, None)
+    assert init("--renew --certificate-days 0") == 0
+    assert days_left() == 36_500
 
 
 def test_the_nearer_the_end_the_louder() -> None:

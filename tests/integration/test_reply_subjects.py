@@ -35,6 +35,8 @@ REQUESTS = {
         EVENT,
         (reserved.subject("$KV.ha_volumes.own"), b"{}"),
         ("$JS.API.CONSUMER.CREATE.KV_ha_volumes.x", b""),
+        INFO,
+        (f"{NEXT}.page", b"{bad"),
     ],
     # A pull that is malformed is answered without a body, which is what a deletion needs.
     "notifier": [EVENT, INFO, (f"{NEXT}.notifier", b"1"), (f"{NEXT}.notifier", b"{bad")],
@@ -206,8 +208,9 @@ async def test_a_service_takes_no_request_from_a_consumer_nor_with_a_foreign_rep
     assert taken == []
 
 
-async def test_the_page_cannot_take_the_notifiers_events(buses):
-    web, notifier = buses["web"], buses["notifier"]
+@pytest.mark.parametrize("service", ["web", "storage_replication"])
+async def test_no_other_service_can_take_the_notifiers_events(buses, service):
+    web, notifier = buses[service], buses["notifier"]
     await prepare(buses["failover_decider"])
     await consumer(notifier, "notifier", durable_name="notifier")
     await answered(web, subjects.event("x"), b"first")

@@ -169,6 +169,33 @@ def test_counters_and_durations_start_at_zero_and_no_attribute_hides_another(
     assert not named & collector.resource_attributes
 
 
+def test_no_series_of_a_removed_group_is_sent(collector: Collector) -> None:
+    def sent() -> set[tuple[str, str | None]]:
+        collector.metrics.clear()
+        service._metrics.force_flush()
+        return {
+            (metric.name, strings(point.attributes).get("holdfast.group"))
+            for metric in collector.metrics
+            for point in getattr(metric, metric.WhichOneof("data")).data_points
+        }
+
+    service, groups = telemetry(collector.url, "failover_decider"), ["g0", "g1"]
+    service.configure(cluster(groups=2))
+    service.gauges(
+        "holdfast.group.active", "{group}", lambda: [(1, {"holdfast.group": g}) for g in groups]
+    )
+    record(service, msgspec.structs.replace(moved(), group="g1"))
+    before = sent()
+    assert len({name for name, group in before if group == "g1"}) == 3
+    groups.remove("g1")
+    service.configure(cluster(groups=1))
+    assert sent() == {(name, group) for name, group in before if group != "g1"}
+    groups.append("g1")
+    service.configure(cluster(groups=2))
+    assert sent() == before
+    service.shutdown()
+
+
 @pytest.mark.parametrize(("value", "logged"), [("fatal", False), ("nonsense", True)])
 def test_the_exporter_logs_as_much_as_its_variable_says(
     collector: Collector, monkeypatch: pytest.MonkeyPatch, value: str, logged: bool

@@ -51,7 +51,7 @@ async def at_rest(*members):
 
 
 def shown(host):
-    return pulse(host.place, host.agent.record, host.agent.supervisor.state, "", clock.wall_time())
+    return pulse(host.place, host.agent.record, host.agent.supervisor.state, "", clock.read())
 
 
 async def restored(alpha, beta, victim):
@@ -146,12 +146,12 @@ async def test_members_change_although_each_write_of_the_record_takes_two_second
     alpha, beta = two
     write, on_their_way = VolumeStore.compare_and_set, []
 
-    async def late(store, record, revision):
+    async def late(store, record, revision, owes):
         await asyncio.sleep(2.0)
-        return await write(store, record, revision, timeout=WITHIN)
+        return await write(store, record, revision, timeout=WITHIN, owes=owes)
 
-    async def slow(store, record, revision, *, timeout):
-        on_their_way.append(task := asyncio.create_task(late(store, record, revision)))
+    async def slow(store, record, revision, *, timeout, owes):
+        on_their_way.append(task := asyncio.create_task(late(store, record, revision, owes)))
         if not (await asyncio.wait({task}, timeout=timeout))[0]:
             raise BusTimeout("no answer in time", place="test", cure="again")
         return task.result()

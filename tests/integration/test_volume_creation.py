@@ -12,7 +12,7 @@ from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
 from holdfast.bus.store import ensure_streams
 from holdfast.bus.streams import VOLUMES_STREAM
-from holdfast.clock import wall_time
+from holdfast.clock import read
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events.health import HealthSignal
 from holdfast.events.storage import VolumeCreated
@@ -63,7 +63,7 @@ class New:
             agent, creation = self.host.agent, self.creation
             said = pulse(
                 self.host.place, agent.record, agent.supervisor.state, creation.problem,
-                wall_time(), creation.blank,
+                read(), creation.blank,
             )  # fmt: skip
             for other in self.others:
                 if other.tasks:
@@ -159,7 +159,7 @@ async def test_what_was_written_before_the_first_start_is_not_taken_for_nothing(
     async with new_pair(streams, tmp_path) as (alpha, beta):
         beta.start()
         await until(lambda: beta.creation.blank is not None, within=WITHIN, what="it is blank")
-        said = pulse(beta.host.place, None, None, "", "", beta.creation.blank)
+        said = pulse(beta.host.place, None, None, "", read(), beta.creation.blank)
         await beta.stop()
         beta.host.disk.write_bytes(b"precious" + bytes(SIZE - 8))
         alpha.start(heard_for=WITHIN)

@@ -35,7 +35,7 @@ class Node:
     """The storage service of one node, as far as its volume goes."""
 
     def __init__(self, bus: Bus, folder: Path) -> None:
-        self.register = RecordStore(VolumeStore(bus), lambda _: self.news.set())
+        self.register = RecordStore(VolumeStore(bus), lambda _: self.news.set(), lambda _: None)
         self.news = asyncio.Event()
         self.memory = EpochStore(folder)
         self.lock = asyncio.Lock()

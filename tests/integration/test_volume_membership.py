@@ -162,7 +162,7 @@ async def test_a_record_that_was_lost_and_made_anew_takes_no_old_copy_for_its_ow
         answer = await carry_out(host.agent, request)
         assert not answer.ok
         assert "at epoch 1" in answer.text
-        assert "docs/disaster.md" in answer.text
+        assert "`holdfast manual disaster`" in answer.text
     # Somebody lets go of the wrong files, on a disk that is blank by now.
     await beta.end()
     replace_disk(beta)

@@ -50,14 +50,14 @@ async def test_what_a_data_path_asked_is_void_once_its_successor_has_the_role(
     real = store.compare_and_set
     asked, successor = asyncio.Event(), asyncio.Event()
 
-    async def no_leader(record: VolumeRecord, revision: int, *, timeout: float) -> int:
+    async def no_leader(record: VolumeRecord, revision: int, *, timeout: float, owes) -> int:
         """Nobody answers a write by which beta is in sync, until the successor has its role."""
         if "beta" in record.in_sync:
             asked.set()
             if not successor.is_set():
                 await asyncio.wait([asyncio.create_task(successor.wait())], timeout=timeout)
                 raise BusTimeout("there is no leader", place="ha_volumes", cure="wait")
-        revision = await real(record, revision, timeout=timeout)
+        revision = await real(record, revision, timeout=timeout, owes=owes)
         if asked.is_set() and record.in_sync == ["alpha"]:
             successor.set()
         return revision

@@ -8,13 +8,15 @@ import pytest
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
+from holdfast.codes import Code
 from holdfast.failover_decider.core.messages import LeaderSeen
 from holdfast.failover_decider.shell import duplicate_voter, voter_store
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.shell.voter_store import Pledge, VoterStoreError
-from holdfast.lease import electorate
+from holdfast.lease import LEADER_LEASE, electorate
 from holdfast.local.stopping import end
+from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL, PROFILES, Timing
 from holdfast.wire import Claim, LeaseReply, LeaseTerm, Renew, Vote
 from tests.support.buses import MakeBus
@@ -214,7 +216,7 @@ async def test_a_voter_votes_among_the_voters_of_its_memory_whatever_the_file_sa
     assert not (await ask(bus, "a", claim(1, voters=five))).granted
     assert not (await ask(bus, "a", claim(1, voters=[]))).granted
     assert [kind for _, kind, _ in votes.rejected] == ["electorate"] * 2
-    assert "docs/voters.md" in votes.rejected[0][2]
+    assert "`holdfast manual voters`" in votes.rejected[0][2]
     assert (await ask(bus, "a", claim(1))).granted
     await votes.kill("a")
     votes.forget("a")
@@ -349,3 +351,5 @@ async def test_a_new_list_takes_over_the_terms_and_outlives_a_restart(votes, mak
     assert not (await ask(bus, "a", claim(9))).granted
     assert not (await ask(bus, "d", claim(6, voters=new))).granted
     assert (await ask(bus, "d", claim(9, voters=new))).granted
+    vote = await ask(bus, "e", replace(claim(1, "e", voters=new), lease=LEADER_LEASE))
+    assert (vote.granted, vote.code) == (True, Code.VOTERS_AGREED)

@@ -60,6 +60,14 @@ async def test_on_loopback_anybody_there_may_look_and_nobody_act(
             assert (await call(url, "/api/action", SWITCHOVER)).status == 401
             assert (await call(url, "/../service.py")).status == 404
 
+            assert (await call(url, "/manual/")).headers["location"] == "/manual/README.md"
+            assert b'href="docs/install.md"' in (await call(url, "/manual/README.md")).body
+            fencing = await call(url, "/manual/docs/fencing.md")
+            assert b'<h2 id="without-fence-devices">' in fencing.body
+            assert (await call(url, "/manual/docs/web.png")).headers["content-type"] == "image/png"
+            assert (await call(url, "/manual/shared/holdfast/kinds/vm/README.md")).status == 200
+            assert (await call(url, "/manual/docs/../pyproject.toml")).status == 404
+
             assert (await call(url, "/", host="localhost:1234")).status == 200
             assert (await call(url, "/", host=f"rebound.example:{port}")).status == 421
             assert (await call(url, "/api/view", origin="http://localhost:9001")).status == 403

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 
-def each(argument, pattern):
-    """Runs a test with each released file of that pattern."""
+def each(argument, *patterns):
+    """Runs a test with each released file of those patterns."""
     here = Path(__file__).parent
-    files = sorted(here.glob(f"*/{pattern}"))
-    assert files, f"no released version has {pattern}"
+    files = sorted(file for pattern in patterns for file in here.glob(f"*/{pattern}"))
+    assert files, f"no released version has {patterns}"
     return pytest.mark.parametrize(argument, files, ids=lambda file: str(file.relative_to(here)))

@@ -3,9 +3,10 @@
 import json
 import lzma
 import re
+import subprocess
 
 from tests.released import each
-from tests.released.cluster import eventually, holdfast, opened
+from tests.released.cluster import eventually, holdfast, opened, output
 
 
 def expected(archive, name):
@@ -24,6 +25,19 @@ def test_a_cluster_has_every_entry_and_event(archive):
         present = ids(cluster.output("events", "--since", "all", "--json"))
     stored = ids(archive.with_name("record.jsonl").read_text("utf-8"))
     assert len(stored & present) >= expected(archive, "EVENTS")
+
+
+@each("archive", "state.tar.xz", "applied.tar.xz")
+def test_every_journal_replays(archive, tmp_path):
+    unpack = ["tar", "-xJof", archive, "-C", tmp_path, "--wildcards", "*.inputs"]
+    subprocess.run(unpack, check=True, timeout=60)
+    command = ("audit", "replay", "--offline", "--journal", tmp_path)
+    assert re.search("The same(, byte for byte| rules, targets and epochs)", output(*command))
+    report = json.loads(output(*command, "--json"))
+    segments = [segment for journal in report["journals"] for segment in journal["segments"]]
+    assert len(report["journals"]) == 3
+    assert sum(segment["made"] for segment in segments) > 0
+    assert (report["same"], report["readable"]) == (True, True)
 
 
 @each("archive", "applied.tar.xz")

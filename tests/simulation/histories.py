@@ -89,6 +89,7 @@ PER_500_SEEDS = {
     "a program is installed": 15,
     "decided: tried_again": 10,
     "told": 1000,
+    "told alike with stepped clocks": 60,
     "event given again": 100,
     "acknowledgement lost": 100,
     "notifier: killed": 20,

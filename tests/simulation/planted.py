@@ -454,7 +454,7 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "recovery_does_not_stop_with_the_lease": (157,),
     "dead_man_disarmed": (306,),
     "neither_self_stop_nor_dead_man": (24,),
-    "adopts_after_the_lease_ended": (211,),
+    "adopts_after_the_lease_ended": (718,),
     "failed_stop_in_recovery_counts_as_stopped": (47,),
     "journal_written_after_the_deed": (0,),
     "repeated_order_acts_again": (0,),

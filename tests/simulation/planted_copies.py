@@ -26,9 +26,9 @@ def lost_answer_counts_as_agreed() -> Any:
     """A compare-and-set without an answer is taken for one that succeeded."""
     real = bucket.BucketAt.compare_and_set
 
-    async def compare_and_set(self: Any, record: Any, revision: int, *, timeout: float) -> int:
+    async def compare_and_set(self: Any, record: Any, revision: int, **named: Any) -> int:
         try:
-            return await real(self, record, revision, timeout=timeout)
+            return await real(self, record, revision, **named)
         except BusTimeout:
             return revision
 

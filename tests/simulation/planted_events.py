@@ -2,8 +2,8 @@
 
 from unittest.mock import patch
 
+from holdfast.bus.debts import Debts
 from holdfast.failover_decider.core.step import Step
-from holdfast.failover_decider.status.owed import Debts
 
 
 def events_of_the_last_leader_forgotten():

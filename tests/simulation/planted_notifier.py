@@ -3,8 +3,9 @@
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.notifier.core import notifications
+from holdfast.notifier.core import notifications, times
 from holdfast.notifier.shell import delivery, intake
+from holdfast.timing import Clocks
 from tests.simulation.planted import Bug
 from tests.simulation.simulator.notifying import scene
 
@@ -46,7 +47,19 @@ def given_up_in_silence() -> Any:
     return patch.object(delivery.Delivery, "_give_up", lambda *_: None)
 
 
+def own_steps_unnoticed() -> Any:
+    """The notifier counts its waits on its wall clock."""
+    return patch.object(Clocks, "step_since", lambda *_: 0.0)
+
+
+def other_clocks_believed() -> Any:
+    """An event has happened when its producer's clock says so."""
+    return patch.object(times, "is_plausible", lambda *_: True)
+
+
 BUGS: list[Bug] = [
+    own_steps_unnoticed,
+    other_clocks_believed,
     acknowledged_before_it_is_told,
     remembered_before_it_is_told,
     given_again_is_told_again,

@@ -3,6 +3,7 @@
 from typing import Any
 from unittest.mock import patch
 
+from holdfast.config.placement import Layout
 from holdfast.events.ownership import MoveKind
 from holdfast.failover_decider.core.moves import fencing_phase, phases, transitions
 from holdfast.failover_decider.core.placement import constraints
@@ -31,19 +32,19 @@ def maintenance_counts_as_proof() -> Any:
 
 def separation_ignored() -> Any:
     """Groups that are kept apart are started on one node."""
-    return patch.object(constraints, "apart", lambda *_: [])
+    return patch.object(Layout, "apart", lambda *_: False)
 
 
 def only_the_owner_counts() -> Any:
     """A group on its way to a node takes no room there, so two take the last room at once."""
     return patch.object(
-        constraints, "_places", lambda view: {view.record.owner} if view.record.owner else set()
+        constraints, "_places", lambda view: [view.record.owner] if view.record.owner else []
     )
 
 
 def capacity_ignored() -> Any:
     """A node is given more than it bears."""
-    return patch.object(constraints, "free", lambda *_: None)
+    return patch.object(Layout, "free", lambda *_: float("inf"))
 
 
 def requirement_ignored() -> Any:

@@ -52,7 +52,8 @@ class RunningCluster:
     """Hosts alpha and beta and a witness; the group `ledger` with the process `web`.
 
     The default profile has leases that outlast the stalls of a busy machine. A test about time
-    names its own.
+    names its own. The limits are the shipped ones: a test that kills the ledger more often says so
+    with `attempts`, or with `any_moves` if the group then moves.
     """
 
     def __init__(
@@ -61,7 +62,8 @@ class RunningCluster:
         *,
         profile: str = "tolerant",
         extra: str = "",
-        attempts: int = 50,
+        attempts: int = 3,
+        any_moves: bool = False,
         edit: Callable[[str], str] = str,
     ) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -71,9 +73,9 @@ class RunningCluster:
         self.data = folder / "shared-storage"
         self.data.mkdir()
         text = _on_a_shared_folder(config.read_text(), self.data).replace(demo_net, net)
-        # A test may kill it, and make it move, as often as it likes.
         text = text.replace("attempts = 3", f"attempts = {attempts}")
-        text = text.replace("[groups.ledger]\n", "[groups.ledger]\nmoves_window = 0.5\n")
+        if any_moves:
+            text = text.replace("[groups.ledger]\n", "[groups.ledger]\nmoves_window = 0.5\n")
         text = text.replace('profile = "standard"', f'profile = "{profile}"') + extra
         config.write_text(edit(text))
         self.url = url.replace(demo_net, net)

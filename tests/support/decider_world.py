@@ -23,6 +23,7 @@ from holdfast.config.model import (
     Witness,
 )
 from holdfast.events import Draft, EventData
+from holdfast.events.fields import Health
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import (
@@ -89,6 +90,7 @@ from holdfast.wire import (
     Suspend,
     WatchdogReport,
 )
+from holdfast.wire.pulses import Instance
 from tests.support.signals import signal
 
 DELAY = 0.005
@@ -163,6 +165,8 @@ class Host:
     watchdog: WatchdogReport | None = None
     looks: bool = False
     """Whether its hands know the question whether they could run a group, or stop it."""
+    instances: dict[str, Instance] = field(default_factory=dict)
+    """By group, the host's instance of the service that the group follows."""
     unable: dict[str, str] = field(default_factory=dict)
     """By group, what they answer."""
     done: dict[str, OrderReply] = field(default_factory=dict)
@@ -574,9 +578,22 @@ class World:
         self._monitor_beats(host)
         self.after(TIMING.pulse_every, lambda: self._beat(host))
 
+    def instance(self, node: str, group: str, state: Health, reason: str = "") -> None:
+        """From now on, the node reports this of the service that a group follows."""
+        event = None if state is Health.OK else self.mint()
+        self.hosts[node].instances[group] = Instance(
+            state=state, reason=reason, since=self.now, event=event, incident=event
+        )
+
     def _managed(self, host: Host) -> dict[str, GroupReport]:
         reports = host.groups.items()
-        return {group: told for group, told in reports if (host.name, group) not in self.forgotten}
+        return {
+            group: msgspec.structs.replace(told, instance=host.instances[group])
+            if group in host.instances
+            else told
+            for group, told in reports
+            if (host.name, group) not in self.forgotten
+        }
 
     def _monitor_beats(self, host: Host) -> None:
         uptime = None if host.booted is None else self.now - host.booted

@@ -42,7 +42,12 @@ class FlowCluster(RunningCluster):
             return text if fenced else _of_nothing(text)
 
         super().__init__(
-            folder, profile="standard", extra=self._gate() + QUIET, attempts=0, edit=edit
+            folder,
+            profile="standard",
+            extra=self._gate() + QUIET,
+            attempts=0,
+            any_moves=True,
+            edit=edit,
         )
 
     def broken(self, node: str) -> Path:

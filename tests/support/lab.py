@@ -129,6 +129,10 @@ class Lab:
         """What /proc/<pid>/ns/net of every process of a place leads to."""
         return (_NAMED / self.namespace(place)).stat().st_ino
 
+    def switch_port(self, place: str) -> tuple[str, str]:
+        """The namespace of the switch, and a place's port there on `lan`."""
+        return self._switch, _port(place, LAN)
+
     def unplug(self, place: str) -> None:
         """Nothing to it and nothing from it on any network, not even to the observer."""
         self._cables("add", place)
@@ -173,6 +177,20 @@ class Lab:
     def block(self, port: int) -> None:
         """Nothing over TCP to or from this port, on any network."""
         self._drop(f"tcp dport {port}", f"tcp sport {port}")
+
+    @contextlib.contextmanager
+    def firewall(self, place: str, *, incoming: str = "", outgoing: str = "") -> Iterator[None]:
+        """Meanwhile the place's own firewall drops what matches, also on open connections."""
+        chains = "".join(
+            f"chain {hook} {{ type filter hook {hook} priority 0; {match} drop; }}\n"
+            for hook, match in (("input", incoming), ("output", outgoing))
+            if match
+        )
+        self._nft(f"table inet wall {{\n{chains}}}", self.namespace(place))
+        try:
+            yield
+        finally:
+            self._nft("delete table inet wall", self.namespace(place))
 
     def cut(self, network: str) -> None:
         """This network forwards nothing at all."""

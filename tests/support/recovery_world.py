@@ -7,6 +7,8 @@ epoch. Used by the tests of the core; it knows nothing of how the core works.
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from msgspec import UNSET
+
 from holdfast import structs
 from holdfast.config.model import CommandResource, LocalRecovery, Resource
 from holdfast.events import Draft, EventData, Health, Layer, event_name
@@ -194,6 +196,7 @@ class World:
             probe=changes.get("probe", "http"),
             state=state,
             reason=changes.get("reason", "no answer"),
+            code=changes.get("code", UNSET),
             event=event,
             incident="signal-incident",
             since=self.now - 0.5,

@@ -66,7 +66,7 @@ class Host:
         """The service, with a lease for so many seconds; a data path that runs is found."""
         reports = Reports(self.node, self.events.append, lambda: None)
         self.register = RecordStore(
-            VolumeStore(self.bus), lambda record: self.agent.recorded(record)
+            VolumeStore(self.bus), lambda record: self.agent.recorded(record), reports.tell
         )
         self.agent = Agent(self.place, BOOT, self.register, EpochStore(self.folder), reports)
         self.agent.lease(

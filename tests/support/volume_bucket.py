@@ -16,8 +16,15 @@ class Bucket:
         self.record, self.revision, self.tried = FIRST, 1, 0
         self.lose, self.writes = lose, writes
         self.handler: Callable[[VolumeRecord, int], None] = lambda _record, _revision: None
+        self.owed: list[str] = []
 
-    async def compare_and_set(self, record: VolumeRecord, revision: int, *, timeout: float) -> int:
+    def owes(self, event: str) -> bool:
+        """Return whether the event was stored with a record."""
+        return event in self.owed
+
+    async def compare_and_set(
+        self, record: VolumeRecord, revision: int, *, timeout: float, owes=()
+    ) -> int:
         """Write and answer; write and say nothing; or neither."""
         self.tried += 1
         assert timeout > 0
@@ -27,6 +34,7 @@ class Bucket:
         lost, self.lose = self.lose > 0, self.lose - 1
         if self.writes or not lost:
             self.record, self.revision = record, revision + 1
+            self.owed += [draft.id for draft in owes]
         if lost:
             raise BusTimeout("no answer", place="v", cure="again")
         return self.revision

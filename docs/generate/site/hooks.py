@@ -16,6 +16,8 @@ from markdown_it import MarkdownIt
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
 
+from holdfast.client.manual import anchor
+
 ROOT = Path(__file__).parents[3]
 _PAGES = (
     "README.md",
@@ -54,11 +56,7 @@ class _UseCommonMark(Extension):
 def on_config(config: MkDocsConfig) -> None:
     """Replace the parser, and make anchors as GitHub does."""
     config.markdown_extensions.append(_UseCommonMark())  # type: ignore[arg-type]
-    config.mdx_configs["toc"]["slugify"] = _anchor
-
-
-def _anchor(heading: str, separator: str) -> str:
-    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", separator)
+    config.mdx_configs["toc"]["slugify"] = anchor
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:

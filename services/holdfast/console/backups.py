@@ -27,6 +27,7 @@ from holdfast.console.provision.backup import (
     Manifest,
     save,
 )
+from holdfast.console.provision.certificates import TERM
 from holdfast.console.provision.credentials import REGISTER
 from holdfast.console.provision.operators import SIGNER
 from holdfast.console.provision.permissions import PEOPLE
@@ -85,6 +86,7 @@ def _keys(cluster: ClusterFile, secrets: Path) -> dict[str, bytes]:
         secrets / pins.FILE,
         secrets / pins.SYSTEM_TOKEN,
         secrets / SETTINGS,
+        secrets / TERM,
         secrets / REBUILT,
     ]
     for owner in (*cluster.places(), *PEOPLE, AUTHORITY):

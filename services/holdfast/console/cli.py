@@ -57,6 +57,7 @@ _COMMANDS = {
     "doctor": ("doctor:doctor", "Check the cluster, or blank hosts, for mistakes."),
     "report": ("report:report", "Write one file for a bug report, without secrets."),
     "agents": ("agents:agents", "List and explain installed OCF agents."),
+    "manual": ("manual:manual", "Read the manual of this version."),
     "completion": (
         "holdfast.console.cli:completion",
         "Print the script that completes commands in a shell.",
@@ -156,8 +157,11 @@ _GROUPS = {
         },
     ),
     "group": (
-        "Clear the failures of a group.",
-        {"clear": ("maintenance:clear_group", "Forget a group's failures.")},
+        "Clear a group's failures, and keep its standbys equal.",
+        {
+            "clear": ("maintenance:clear_group", "Forget a group's failures."),
+            "sync": ("group_sync:sync", "Copy the files in which the standbys differ."),
+        },
     ),
     "node": (
         "Add, remove and drain nodes.",

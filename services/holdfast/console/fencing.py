@@ -45,7 +45,8 @@ async def send(
         lost = taken and not await _has_effect(bus, request, term, timeout)
     if isinstance(reply, Refused):
         raise (Unchanged if reply.needless else Refusal)(reply.reason)
-    report(f"taken for boot {request.boot}; incident {reply.incident}")
+    word = "is confirmed to be off" if action == "confirm" else "may be switched off"
+    report(f"{node} {word} (boot {request.boot}); incident {reply.incident}")
     if lost:
         again = "if the node is still off, confirm again"
         report(f"the leader changed before this took effect: {again}", "bold red")

@@ -14,7 +14,7 @@ TASKS = {
     "Recover from a loss": "replace rescue rebuild",
     "Manage people and keys": "operator keys",
     "Try Holdfast on this machine": "demo up down host",
-    "About this program": "--help --version",
+    "About this program": "manual --help --version",
 }
 
 

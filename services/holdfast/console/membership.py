@@ -1,12 +1,14 @@
 """The steps by which a place joins or leaves a running cluster, and the votes change hands."""
 
 from holdfast.client.leader import LEADER_WITHIN, status_where
+from holdfast.client.presence import heard
 from holdfast.client.terminal import report
+from holdfast.codes import Code
 from holdfast.config.model import Cluster
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.operation import preview
 from holdfast.console.deploy.ports import require_open
-from holdfast.console.deploy.preflight import heard, owned
+from holdfast.console.deploy.preflight import owned
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import Rollout
 from holdfast.console.deploy.running import AGAIN, Options
@@ -14,7 +16,6 @@ from holdfast.console.keys import revocation
 from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.provision import key_list, shutting_out
 from holdfast.errors import HoldfastError
-from holdfast.lease.reconfiguration import AGREED
 from holdfast.wire import StatusReply
 
 
@@ -116,8 +117,8 @@ async def roll_out(rollout: Rollout, text: str) -> None:
 
 async def await_agreement(rollout: Rollout, voters: set[str], timeout: float) -> None:
     def behind(status: StatusReply) -> list[str]:
-        notices = {one: status.notices.get(one, "it does not vote") for one in sorted(voters)}
-        return [f"{one}: {notice}" for one, notice in notices.items() if notice != AGREED]
+        late = sorted(name for name in voters if not status.notice_says(name, Code.VOTERS_AGREED))
+        return [f"{name}: {status.notices.get(name, 'it does not vote')}" for name in late]
 
     cluster = await rollout.cluster()
     if not await status_where(cluster.bus, lambda status: not behind(status), timeout):

@@ -11,9 +11,10 @@ import msgspec
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.clock import monotonic
+from holdfast.codes import Code
 from holdfast.structs import replace
 from holdfast.wire import Refused
-from holdfast.wire.rehearsals import NO_CHECK, FollowRequest, Progress, RehearseRequest, Result
+from holdfast.wire.rehearsals import FollowRequest, Progress, RehearseRequest, Result
 
 REPLY_WITHIN = 5.0
 DELIVER_WITHIN = 5.0
@@ -159,7 +160,8 @@ def lines(rehearsed: Rehearsed) -> list[str]:
 def _verdict(rehearsed: Rehearsed) -> str:
     result, which = rehearsed.result, f"{rehearsed.group} on {rehearsed.node}"
     if result.outcome == "passed":
-        verb = "ran, without a check," if NO_CHECK in result.untried else "answered"
+        unchecked = Code.NO_CHECK.applies(result.code, "\n".join(result.untried))
+        verb = "ran, without a check," if unchecked else "answered"
         answered = f"{which} {verb} after {result.answered_after or 0:.1f} s"
         return (
             f"failed: {answered}, but --run failed"

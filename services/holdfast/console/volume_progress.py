@@ -18,7 +18,7 @@ from holdfast.events.storage import VolumeRepaired, VolumeVerified, VolumeVerify
 from holdfast.history.feed import Live
 from holdfast.local.stopping import end
 from holdfast.wire import StatusReply
-from holdfast.wire.volumes import Comparing, VolumeRequest, VolumeStatus
+from holdfast.wire.volumes import Comparing, VolumeAnswer, VolumeRequest, VolumeStatus
 
 STALLED_AFTER = 60.0
 """Seconds without progress after which nothing is waited for. The work itself has no limit."""
@@ -28,10 +28,14 @@ Look = Callable[[list[VolumeStatus]], list[Comparing] | None]
 
 async def carry_out(bus: Bus, node: str, request: VolumeRequest) -> None:
     """Ask a node's storage service, and print its answer. Raises Refusal."""
-    answer = await ask_storage(bus, node, request)
+    report_answer(request.volume, await ask_storage(bus, node, request))
+
+
+def report_answer(volume: str, answer: VolumeAnswer) -> None:
+    """Print a storage service's answer. Raises Refusal."""
     if not answer.ok:
         raise Refusal(answer.text)
-    report(f"{request.volume}: {answer.text}")
+    report(f"{volume}: {answer.text}")
     report(f"incident {answer.incident}", "dim")
 
 

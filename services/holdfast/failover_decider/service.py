@@ -12,6 +12,7 @@ from holdfast import clock
 from holdfast.applied.cluster_file import Watched
 from holdfast.bus import relay, reserved, subjects
 from holdfast.bus.credentials import bus_of
+from holdfast.bus.debts import Debts
 from holdfast.bus.store import OwnershipStore
 from holdfast.events import Health, Layer
 from holdfast.events.fields import service_entity
@@ -37,15 +38,17 @@ from holdfast.failover_decider.core.rules.planned import open_windows, stopped_b
 from holdfast.failover_decider.core.state import State, initial
 from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
-from holdfast.failover_decider.shell import owed_events, pace, publisher, rescues
+from holdfast.failover_decider.shell import pace, publisher, rescues
 from holdfast.failover_decider.shell.admin import Admin
 from holdfast.failover_decider.shell.buckets import (
     BucketMemory,
     Buckets,
+    joined_voters,
     keep_to_voters,
     reserve_when_due,
 )
 from holdfast.failover_decider.shell.configurations import Configurations
+from holdfast.failover_decider.shell.device_times import DeviceTimes
 from holdfast.failover_decider.shell.distrust import Distrust
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.effects import Effects
@@ -55,14 +58,14 @@ from holdfast.failover_decider.shell.overdue import Overdue
 from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.self_checks import SelfChecks
 from holdfast.failover_decider.shell.voter import Voter
-from holdfast.failover_decider.status.owed import Debts
 from holdfast.lease import electorate
 from holdfast.local import ticks
+from holdfast.outbox import owed_events
 from holdfast.outbox.spool import SpoolError
 from holdfast.overrides import Overrides
 from holdfast.probes import ProbeName
 from holdfast.rescue import notices
-from holdfast.rescue.mark import rebuilt
+from holdfast.rescue.mark import never_joined, rebuilt
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.timing import PROFILES
@@ -98,6 +101,7 @@ class Decider:
         self._configurations = Configurations(
             runtime, self._store, lambda: self._state, self._stopped
         )
+        self._device_times = DeviceTimes(lambda: runtime.cluster, lambda: self._state, self.feed)
         runtime.reconfigured = self._reconfigured
         self._recorder = Recorder(
             runtime.state / "inputs",
@@ -108,6 +112,7 @@ class Decider:
         self._voter = self._new_voter(memory)
         self._distrust = Distrust(runtime.state, lambda: runtime.cluster, self.feed)
         self._voter.distrusted = self._distrust.held
+        self._voter.never_joined = lambda: never_joined(runtime.secrets)
         voters = len(runtime.cluster.cluster.voters)
         self._buckets = Buckets(
             runtime.bus,
@@ -115,6 +120,7 @@ class Decider:
             self._voter.ask_others,
             voters,
             lambda: reserved.in_use(runtime.secrets),
+            lambda: joined_voters(runtime),
         )
         self._effects = Effects(
             runtime,
@@ -184,7 +190,7 @@ class Decider:
         inspections = Inspections(self._rt, self._admin)
         await bus.serve(subjects.admin("inspect"), Inspection, inspections.asked)
         self._rt.spawn(inspections.forget(), "inspections")
-        self._rt.spawn(self._fences.check_devices(), "check fence devices")
+        self._rt.spawn(self._keep_devices(), "check fence devices")
         self._rt.spawn(Overdue(self._rt, lambda: self._state, self._fences).run(), "overdue")
         self._rt.spawn(self._voter.vote(), "vote")
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
@@ -194,8 +200,10 @@ class Decider:
         asking = rescues.watch(rt, lambda: self._state, self._voter.ask_others, self.feed)
         rt.spawn(asking, "rescues")
         addresses = rt.cluster.places()[rt.place].all_addresses() if self._rebuilt.notices else []
-        rt.spawn(notices.serve(addresses, self._rebuilt.notices), "notices")
-        rt.spawn(owed_events.run(rt, self._debts, lambda: self._state.leading), "owed events")
+        port = rt.cluster.own_rescue_port(rt.place)
+        rt.spawn(notices.serve(addresses, self._rebuilt.notices, port=port), "notices")
+        owed = owed_events.run(bus, rt.outbox, self._debts, lambda: self._state.leading)
+        rt.spawn(owed, "owed events")
         rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
         checks = SelfChecks(rt, self._voter, lambda: self._state)
         checks.start()
@@ -229,7 +237,8 @@ class Decider:
             problem = "" if rt.place in rt.cluster.nodes else await asyncio.to_thread(file.problem)
             problem = self._configurations.problem or rt.following.problem or problem
             problem = problem or self._configurations.rejected
-            self._voter.notice = (checks.notice() or problem)[:1000]
+            self._voter.notice = checks.notice() or problem
+            self._voter.probes, self._voter.code = checks.failing(), checks.code()
             await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
             await asyncio.sleep(ticks.until(POLL_FILE_EVERY))
 
@@ -301,7 +310,7 @@ class Decider:
             probe=ProbeName.VOTERS,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
-            reason=self._voter.misled[:1000],
+            reason=self._voter.misled,
         )
         with contextlib.suppress(SpoolError):
             self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
@@ -346,6 +355,10 @@ class Decider:
     def _on_pulse(self, pulse: Pulse) -> None:
         self.feed(PulseHeard(pulse))
 
+    async def _keep_devices(self) -> None:
+        await self._fences.check_devices()
+        await self._device_times.run()
+
     def _reconfigured(self) -> None:
         """The cluster has a new configuration. Its groups may have had a record before."""
         cluster = without_options(self._rt.cluster)
@@ -353,6 +366,7 @@ class Decider:
         records = [self._records[name] for name in new if name in self._records]
         changed = self._fences.use(self._rt.cluster)
         self.feed(Configured(cluster, self._rt.configuration, records, changed))
+        self._device_times.due.set()
 
     def _stopped(self) -> list[str]:
         """The removed groups whose record holds an operator's stop."""

@@ -7,25 +7,31 @@ from collections import deque
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.checks import names
-from holdfast.config import moving
+from holdfast.config import ClusterFile, moving, ordering
+from holdfast.config.comparison import same
+from holdfast.config.model import Resource
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft
 from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
+from holdfast.kinds.ocf import times
+from holdfast.kinds.systemd import packages
 from holdfast.local import boot, machine
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.migrations import Migrations
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.overview import overview
-from holdfast.monitor.shell.probes import Probe, host_probes, resource_probes
-from holdfast.monitor.shell.probes.certificates import CertificatesProbe
+from holdfast.monitor.core.pauses import Pauses, Reach
+from holdfast.monitor.shell.probes import Probe, host_probes, providers, resource_probes
+from holdfast.monitor.shell.probes.certificates import CertificatesProbe, named_in
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.guests import Guests, is_hypervisor
 from holdfast.monitor.shell.probes.hardware import OtherBoards
 from holdfast.monitor.shell.probes.own_services import OwnServicesProbe
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
+from holdfast.monitor.shell.probes.rescues import RescueProbe
 from holdfast.monitor.shell.probes.strain import Strains
 from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
@@ -68,9 +74,13 @@ class Monitor:
         peers = [node for node in rt.cluster.nodes if node != rt.place]
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
         self._started = StartedSections(rt.state, rt.boot, rt.place)
+        self._ask_agents = asyncio.Event()
+        self._probed: dict[str, Resource | None] = {}
+        """By entity, the section from which the probes of a resource were made."""
         self._strains = Strains(rt.place)
         self._guests = Guests()
         self._migrations = Migrations()
+        self._pauses = Pauses(self._reach, packages.being_changed)
         self._other_boards = OtherBoards()
         self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
@@ -79,16 +89,22 @@ class Monitor:
         rt = self._rt
         rt.paths.start(rt.spawn)
         rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
+        asking = times.keep_learning(lambda: rt.cluster, rt.place, self._ask_agents, self._retime)
+        rt.spawn(asking, "times of agents")
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
+        self._of_host: list[asyncio.Task[None]] = []
         self._start_host_probes()
         self._supervisor.start([self._peers])
         self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
         own = OwnServicesProbe(rt.place, lambda: rt.cluster, rt.home.state, rt.secrets)
-        self._supervisor.start([own])
+        self._supervisor.start([own, RescueProbe(rt.place, lambda: rt.cluster, rt.home.state)])
         # The own nats-server, and those of places that have no monitor.
         asked = {rt.place: rt.cluster.nodes[rt.place], **rt.cluster.witnesses}
         servers = {name: (one.address, one.bus.client_port) for name, one in asked.items()}
-        self._supervisor.start([CertificatesProbe(rt.place, rt.secrets, servers)])
+        expiry = CertificatesProbe(
+            rt.place, rt.secrets, servers, lambda: named_in(rt.cluster, rt.secrets)
+        )
+        self._supervisor.start([expiry])
         if rt.cluster.networks:
             self._supervisor.start([PathsProbe(rt.place, rt.paths.up, rt.timing)])
         try:
@@ -97,6 +113,9 @@ class Monitor:
             while not rt.stopping.is_set():
                 for seen in self._migrations.due(clock.monotonic()):
                     self._observe(seen)
+                for seen in self._pauses.due(clock.monotonic()):
+                    self._observe(seen)
+                self._look_anew(self._pauses.take_stale())
                 self._spool()
                 await self._pulse()
                 await self._turns.wait(self._changed)
@@ -104,27 +123,53 @@ class Monitor:
             await self._supervisor.stop()
 
     def _probes_of(self, watched: WatchedResource) -> list[Probe]:
-        section = self._started.section(self._rt.cluster, watched)
+        section = self._probed[_entity(watched)] = self._section(self._rt.cluster, watched)
         probes = resource_probes(section, self._rt.place, watched, self._strains.sampled)
         probes = self._guests.extend(probes, self._rt.cluster, watched)
         storage = moving.storage(self._rt.cluster, watched.group, self._rt.place)
         return self._strains.around(probes, section, watched, storage)
 
+    def _section(self, cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
+        return times.timed(self._started.section(cluster, watched))
+
+    def _retime(self) -> None:
+        """Make new probes for the resources whose agents advertise other times now."""
+        running = {_entity(one): one for one in self._supervisor.watched()}
+        self._look_anew(
+            {
+                entity
+                for entity, watched in running.items()
+                if not same(self._probed.get(entity), self._section(self._rt.cluster, watched))
+            }
+        )
+
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""
-        old, new, section = self._cluster, self._rt.cluster, self._started.section
+        old, new, section = self._cluster, self._rt.cluster, self._section
         self._cluster = new
-        self._supervisor.replace_probes(
-            lambda watched: section(old, watched) != section(new, watched)
-        )
-        fenced_otherwise = old.nodes[self._rt.place].fence != new.nodes[self._rt.place].fence
-        guests = is_hypervisor(old, self._rt.place) != is_hypervisor(new, self._rt.place)
-        if fenced_otherwise or guests or (old.monitor, old.volumes) != (new.monitor, new.volumes):
-            self._supervisor.retire(self._of_host)
+        self._ask_agents.set()
+        running = self._supervisor.watched()
+        changed = {
+            _entity(one) for one in running if not same(section(old, one), section(new, one))
+        }
+        self._look_anew(changed)
+        for entity in changed:
+            self._pauses.forget_checks(entity)
+        if not same(self._read_by_host_probes(old), self._read_by_host_probes(new)):
             self._start_host_probes()
+
+    def _read_by_host_probes(self, cluster: ClusterFile) -> dict[str, object]:
+        return {
+            "fence": cluster.nodes[self._rt.place].fence,
+            "routed": providers.addresses(cluster, self._rt.place),
+            "guests": is_hypervisor(cluster, self._rt.place),
+            "monitor": cluster.monitor,
+            "volumes": cluster.volumes,
+        }
 
     def _start_host_probes(self) -> None:
         probes = host_probes(self._current, self._rt.place, self._rt.state)
+        self._supervisor.retire(self._of_host, probes)
         self._of_host = self._supervisor.start(probes)
         self._other_boards.wake(probes)
 
@@ -135,7 +180,26 @@ class Monitor:
 
     def _report(self, seen: Observation) -> None:
         if self._migrations.admits(seen, clock.monotonic()):
-            self._observe(seen)
+            for counting in self._pauses.take(seen, clock.monotonic()):
+                self._observe(counting)
+
+    def _look_anew(self, entities: set[str]) -> None:
+        self._supervisor.replace_probes(lambda watched: _entity(watched) in entities)
+
+    def _reach(self, entity: str) -> Reach:
+        _, group, name = entity.split("/")
+        running = (watched for watched in self._supervisor.watched() if watched.group == group)
+        found = {one.resource: self._section(self._rt.cluster, one) for one in running}
+        sections = {name: section for name, section in found.items() if section is not None}
+        filed = self._rt.cluster.groups[group].resources if group in self._rt.cluster.groups else {}
+        dependents = ordering.with_dependents(filed, name) if name in filed else [name]
+        if getattr(sections.get(name), "unit", "").endswith(".timer"):  # nothing needs a timer
+            return Reach(max(one.start_timeout for one in sections.values()), [entity], [entity])
+        return Reach(
+            start_timeout=max((one.start_timeout for one in sections.values()), default=0.0),
+            dependents=[resource_entity(group, other) for other in dependents],
+            group=[resource_entity(group, other) for other in found],
+        )
 
     def _observe(self, seen: Observation) -> None:
         self._state, drafts = signals.observe(self._state, seen, clock.monotonic(), uuid7)
@@ -147,8 +211,12 @@ class Monitor:
             self._spool()
 
     def _ended(self, old: WatchedResource, new: WatchedResource | None) -> None:
-        entity = resource_entity(old.group, old.resource)
+        entity = _entity(old)
         self._migrations.forget(entity)
+        if new is None:
+            self._probed.pop(entity, None)
+        for seen in self._pauses.forget(entity, clock.monotonic()):
+            self._observe(seen)
         if new is None:
             self._state = signals.forget(self._state, entity)
         else:
@@ -214,6 +282,10 @@ class Monitor:
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)
         return Acknowledged(ok=True)
+
+
+def _entity(watched: WatchedResource) -> str:
+    return resource_entity(watched.group, watched.resource)
 
 
 def _refusal(watch: Watch, node: str, boot: str) -> tuple[str, str]:

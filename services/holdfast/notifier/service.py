@@ -5,6 +5,7 @@ import logging
 from functools import partial
 
 from holdfast.channels.base import ExpiringChannel, ListChannel, NoticeChannel
+from holdfast.config.comparison import same
 from holdfast.config.notifications import Notifications
 from holdfast.events import Envelope
 from holdfast.events.fields import service_entity
@@ -20,6 +21,7 @@ from holdfast.notifier.shell.notices import MAX_NOTICES, ListSender, Notices, No
 from holdfast.notifier.shell.record import Record
 from holdfast.notifier.shell.requests import Opened, Requests
 from holdfast.notifier.shell.takeover import Takeover
+from holdfast.rescue.mark import rebuilt
 from holdfast.service import Runtime
 
 _log = logging.getLogger("holdfast.notifier")
@@ -31,7 +33,7 @@ async def main(rt: Runtime) -> None:
     settings = rt.cluster.notifications
 
     def reconfigured() -> None:
-        if rt.cluster.notifications == settings:
+        if same(rt.cluster.notifications, settings):
             return
         try:
             chosen(rt.cluster.notifications.events)
@@ -42,11 +44,13 @@ async def main(rt: Runtime) -> None:
             changed.set()
 
     rt.reconfigured = reconfigured
-    record = Record(rt.bus, rt.state / "troubles.json", lambda: rt.cluster)
+    record = Record(
+        rt.bus, rt.state / "troubles.json", lambda: rt.cluster, rebuilt(rt.secrets).epoch
+    )
     requests = Requests(rt, record)
     await requests.serve()
     await HeadKeeper(rt, record).serve()
-    takeover = Takeover(rt.bus, rt.place)
+    takeover = Takeover(rt.bus, rt.place, record.leader)
     rt.spawn(takeover.announce(), "announce")
     rt.spawn(takeover.stand_by(), "stand by")
     while not rt.stopping.is_set():

@@ -1,29 +1,26 @@
 """Finds out what a running unit does: on the owner, and in the same way inside a rehearsal."""
 
 import asyncio
-import contextlib
 import os
-import re
 import socket
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from ipaddress import ip_interface
 from itertools import islice
 from typing import TypeGuard
 
 import msgspec
 
-from holdfast.checks import databases, handshake
+from holdfast.checks import certificates, databases, handshake
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.section import ResourceSection
-from holdfast.kinds.setup import MOST_BYTES, MOST_FILES, setup_of
+from holdfast.kinds.setup import MOST_FILES, setup_of
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import file_trees, image, listeners, written
+from holdfast.local import compared, file_trees, image, listeners, written
 from holdfast.local.listeners import Listener
 from holdfast.wire.behaviour import Behaviour, Opening, Served
 
 MOST_PORTS, MOST_PATHS, MOST_WORDS, LONGEST_PATH = 24, 32, 5000, 200
 LISTENS_FOR, ANSWERS_WITHIN = 1.0, 10.0
-_WORD = re.compile(r"[\w@+./-]+")
 _GATEWAY_ERRORS, _SERVER_ERROR, _PRIVILEGED = (502, 503, 504), 500, 1024
 
 
@@ -64,7 +61,10 @@ async def of_production(config: SystemdResource, group: Surroundings, *, asks: b
         host, public = _reach(ports[port, protocol], group)
         asked = host and protocol == "tcp" and port not in spoken
         opening = await handshake.discover(host, port) if asked else Opening()
-        return Served(port=port, protocol=protocol, public=public, opening=opening)
+        shown = await certificates.served(host, port) if opening.tls else None
+        return Served(
+            port=port, protocol=protocol, public=public, opening=opening, certificate=shown
+        )
 
     files = (one.path for one in written.of_processes(pids) if one.nature == "data")
     held = {os.path.dirname(one): one for one in files if file_trees.is_below(one, group.moving)}
@@ -95,6 +95,9 @@ async def compare_ports(
                 untried.append(f"the servers behind {name}")
             elif opening != one.opening:
                 return f"answers on {name} with {opening}, and production with {one.opening}", []
+        shown = await certificates.served(host, one.port) if host and one.certificate else None
+        if shown and one.certificate and (lack := certificates.worse(shown, one.certificate)):
+            return f"serves another certificate on {name} than production: {lack}", []
     return "", untried
 
 
@@ -105,7 +108,8 @@ async def named(config: SystemdResource, group: Surroundings) -> list[str]:
 
 def _named(configuration: list[str], group: Surroundings) -> list[str]:
     files = file_trees.files(configuration, group.moving)
-    words = dict.fromkeys(word for _, real in islice(files, MOST_FILES) for word in _words(real))
+    current = (real for _, real in islice(files, MOST_FILES) if not written.is_left_over(real))
+    words = dict.fromkeys(word for real in current for word in compared.words_of(real))
     paths = {
         os.path.normpath(os.path.join(folder, word))
         for word in islice(words, MOST_WORDS)
@@ -114,14 +118,6 @@ def _named(configuration: list[str], group: Surroundings) -> list[str]:
     }
     inside = (one for one in paths if file_trees.is_below(one, group.moving))
     return sorted(one for one in inside if os.path.lexists(image.host_root() + one))
-
-
-def _words(file: str) -> Iterator[str]:
-    if not written.is_left_over(file):
-        with contextlib.suppress(OSError), open(file, encoding="utf-8", errors="replace") as opened:
-            for line in opened.read(MOST_BYTES).splitlines():
-                if not line.lstrip().startswith(("#", ";", "//")):
-                    yield from _WORD.findall(line)
 
 
 async def _pids(config: SystemdResource) -> set[int]:

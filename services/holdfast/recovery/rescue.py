@@ -17,6 +17,7 @@ from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
 from holdfast.kinds import registry
+from holdfast.kinds.ocf import times
 from holdfast.kinds.volume.served import sockets
 from holdfast.local import shutdown
 from holdfast.local.stopping import end, unless_stopping
@@ -36,7 +37,7 @@ from holdfast.rescue import files
 from holdfast.rescue.mark import PROGRESS, Progress
 from holdfast.rescue.orders import StorageSocket
 from holdfast.rescue.runtime import Standalone, log_event
-from holdfast.timing import backoff
+from holdfast.timing import LONGEST_TTL, backoff
 from holdfast.wire import Order, SignalSummary, WatchedResource
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
@@ -52,6 +53,7 @@ _log = logging.getLogger("holdfast.recovery")
 async def main(rt: Standalone) -> None:
     """Until the service is stopped. The groups stop only with the machine (I10)."""
     forbid_vfork()
+    await times.learn(rt.cluster, rt.place)
     await RescuedHost(rt).run()
 
 
@@ -66,7 +68,7 @@ class RescuedHost:
         dead_man.arm(math.inf)
         emitter = Emitter(log_event, lambda kind, why: _log.error("%s order: %s", kind, why))
         self._actors: dict[str, Actor] = {}
-        self._roles = Roles(rt, self._actors, lambda: True, emitter)
+        self._roles = Roles(rt, self._actors, lambda: monotonic() + LONGEST_TTL, emitter)
         builder = Builder(
             bus=StorageSocket(rt.state.parent),
             journal=journal,

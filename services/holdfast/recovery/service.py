@@ -6,10 +6,13 @@ import os
 from pathlib import Path
 from typing import Any, Literal
 
+from msgspec import UNSET
+
 from holdfast.bus import subjects
 from holdfast.bus.requests import Gate
 from holdfast.checks import names
 from holdfast.clock import monotonic
+from holdfast.codes import Code, SentCode
 from holdfast.config.check import longest_watchdog
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData, Health, Layer
@@ -23,6 +26,7 @@ from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
+from holdfast.recovery.core.resume import LEASE_PASSED
 from holdfast.recovery.shell import schedulers
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.domains import Domains
@@ -33,7 +37,7 @@ from holdfast.recovery.shell.journal import Journal
 from holdfast.recovery.shell.lease import watchdog_driver
 from holdfast.recovery.shell.lease.holder import LeaseHolder
 from holdfast.recovery.shell.lease.watchdog import Watchdog
-from holdfast.recovery.shell.lease.watchdog_device import device
+from holdfast.recovery.shell.lease.watchdog_device import counts, device
 from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.recovery.shell.questions import Question, Questions
@@ -48,7 +52,6 @@ from holdfast.wire import MonitorPulse, Order, OrderReply, Pulse, Suspend
 from holdfast.wire.behaviour import Production
 from holdfast.wire.domains import DefineRequest, Offer
 from holdfast.wire.message import Message
-from holdfast.wire.pulses import LEASE_PASSED
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
@@ -99,6 +102,7 @@ class Recovery:
             device(config.device) if config else None,
             (config and config.timeout) or longest_watchdog(rt.cluster),
             lambda: config is not None and os.path.exists(config.device),
+            lambda: config is not None and counts(config.device),
         )
         self._lease = self._new_lease(journal)
         self._emitter = Emitter(
@@ -126,7 +130,7 @@ class Recovery:
         self._failures = Failures(rt, self._actors, self._lease, self._maintenance, self._leaving)
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
-        self._roles = Roles(rt, self._actors, lambda: self._lease.tenure.held, self._emitter)
+        self._roles = Roles(rt, self._actors, lambda: self._lease.tenure.act_until, self._emitter)
         self._domains = Domains(rt.place, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._questions = Questions(rt, self._actors, self._releases.pending)
@@ -167,6 +171,7 @@ class Recovery:
         self._rehearsals.resume()
         self._rt.before_stopping = self._leaving.before_exit
         lease = self._rt.spawn(self._lease.run(), "lease")
+        answers = self._rt.spawn(self._roles.answer(), "answers to load balancers")
         await self._booting.poll()  # before the first pulse and the first order
         tasks = [
             lease,
@@ -176,7 +181,7 @@ class Recovery:
             self._rt.spawn(self._reporter.run_lease(), "lease of volumes"),
             self._rt.spawn(self._listen(), "listen"),
             self._rt.spawn(self._roles.run(), "changes of role"),
-            self._rt.spawn(self._roles.answer(), "answers to load balancers"),
+            answers,
             self._rt.spawn(self._releases.run(self._booting.over), "releases"),
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
             self._rt.spawn(schedulers.keep_off(lambda: self._sockets().values()), "schedulers"),
@@ -234,6 +239,8 @@ class Recovery:
             return refusal.reply if order.boot == self._rt.boot else None
         if not current and actor.settles:
             return None  # it goes on with a new file in a moment: ask again
+        if order.action == "start" and not self._groups.knows_times(order.group):
+            return None  # a start would be cut short by the default times: ask again
         leaving = self._leaving.reason
         unarmed = "" if leaving else NOT_ARMED
         received = OrderReceived(order, self._lease.tenure.act_until, unarmed, leaving)
@@ -324,9 +331,11 @@ class Recovery:
         states = (one.state for one in self._actors.values() if one.state.boot == self._rt.boot)
         ran = any(one.may_run for state in states for one in state.resources.values())
         if ran and not self._lease.tenure.held:
-            self._lease_changed("lost", LEASE_PASSED)
+            self._lease_changed("lost", LEASE_PASSED, Code.LEASE_PASSED)
 
-    def _lease_changed(self, change: Literal["acquired", "lost"], why: str = LOST) -> None:
+    def _lease_changed(
+        self, change: Literal["acquired", "lost"], why: str = LOST, code: SentCode = UNSET
+    ) -> None:
         """Say so, and if it is lost stop the groups. The signal is what everything follows from."""
         held = change == "acquired"
         place, boot, term = self._rt.place, self._rt.boot, self._lease.term
@@ -350,8 +359,9 @@ class Recovery:
                 LeaseLost(node=place, boot=boot, term=term, reason=reason), seen, seen
             )
             for actor in self._actors.values():
-                actor.send(LeaseEnded(lost, seen, reason))
+                actor.send(LeaseEnded(lost, seen, reason, code))
         _log.warning("lease %s: %s", change, reason)
+        self._roles.changed()
         self._reporter.changed.set()
 
     def _emit(self, data: EventData, incident: str | None, cause: str | None) -> str:

@@ -2,12 +2,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from holdfast import clock
-from holdfast.config.volume_check import volumes_of
+from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, SharedVolume
 from holdfast.errors import HoldfastError
+from holdfast.events import Draft
 from holdfast.ids import uuid7
 from holdfast.local.stopping import unless_stopping
 from holdfast.rescue import copies, orders
@@ -21,6 +22,7 @@ from holdfast.storage_replication.shell.drbd.resource import Resource
 from holdfast.storage_replication.shell.drivers import driver_for
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated import last_known
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.local_copy import local_copy_of
 from holdfast.storage_replication.shell.replicated.requests import FALL_BACK_WITHIN
@@ -43,7 +45,9 @@ class LocalStore(VolumeStore):
     def __init__(self) -> None:
         """Without a bus."""
 
-    async def compare_and_set(self, record: VolumeRecord, revision: int, *, timeout: float) -> int:
+    async def compare_and_set(
+        self, record: VolumeRecord, revision: int, *, timeout: float, owes: Sequence[Draft] = ()
+    ) -> int:
         """Always succeeds."""
         return revision + 1
 
@@ -64,9 +68,9 @@ class RescuedVolumes:
 
     def __init__(self, rt: Standalone) -> None:
         self._rt, self._epochs = rt, EpochStore(rt.state)
-        self._records = RecordStore(LocalStore(), lambda _: None)
-        self._shared = SharedRecords(self._records)
         self._reports = Reports(rt.place, log_event, lambda: None)
+        self._records = RecordStore(LocalStore(), lambda _: None, self._reports.tell)
+        self._shared = SharedRecords(self._records)
         self._agents: dict[str, Agent | DrbdAgent | SharedVolumeAgent] = {}
         self._rescues = {
             volume: one for one in rt.mark.rescues for volume in volumes_of(rt.cluster, one.group)
@@ -86,10 +90,16 @@ class RescuedVolumes:
                     await self._add_shared(name, config)
         await asyncio.gather(
             *(one.run() for one in self._agents.values() if isinstance(one, Agent | DrbdAgent)),
+            *(self._count_writes(one) for one in self._agents.values() if isinstance(one, Agent)),
             self._shared.run(),
             self._renew_lease(),
             orders.serve(self._rt.state.parent, OrdersInProgress(self._obey).answer),
         )
+
+    async def _count_writes(self, agent: Agent) -> None:
+        """Record what the other members lack, in case they return with writes of their own."""
+        if agent.volume in self._rescues:
+            await last_known.run(agent, replicated(self._rt.cluster)[agent.volume].members)
 
     async def _add_replicated(self, name: str, config: ReplicatedVolume) -> None:
         rt, found = self._rt, copies.read(self._rt.state / name)
@@ -163,15 +173,15 @@ class RescuedVolumes:
                 await self._accept_loss(order.volume)
             return await agent.order(order)
         except HoldfastError as error:
-            return Acknowledged(ok=False, error=f"{error.problem}; {error.cure}"[:1000])
+            return Acknowledged(ok=False, error=f"{error.problem}; {error.cure}")
 
     async def _accept_loss(self, volume: str) -> None:
         """For a copy that knows by itself that it is behind."""
-        rescue, now = self._rescues[volume], clock.wall_time()
+        rescue, now = self._rescues[volume], clock.read()
         await self._records.change(
             volume,
             lambda old: transitions.accept_loss(
-                old, rescue.node, rescue.operator, rescue.loss, at=now
+                old, rescue.node, rescue.operator, rescue.loss, now=now
             ),
             within=WITHIN,
         )

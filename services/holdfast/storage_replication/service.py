@@ -141,6 +141,7 @@ class Storage:
         if self._known() and not self._follows:
             self._follows = True
             self._run(self._replicated.record_store.run(), "records")
+            self._run(self._replicated.tell_owed(), "owed events")
         if self._shared_volumes and not self._inspects:
             self._inspects = True
             self._run(self._shared_records.run(), "folders")
@@ -207,7 +208,7 @@ class Storage:
             grown, problem = await filesystems.grow(files, devices(cluster).get(volume, ""))
             if problem:
                 text = "; ".join([*done, f"{files.mountpoint} does not grow: {problem}"])
-                return replace(answer, ok=False, text=text[:1000])
+                return replace(answer, ok=False, text=text)
             done += [f"{files.mountpoint} has grown"] if grown else []
         nothing = "there is nothing to grow; enlarge its disk on both nodes first"
         return replace(answer, ok=bool(done), text="; ".join(done) or nothing)

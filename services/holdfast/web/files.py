@@ -80,7 +80,7 @@ class Copies:
     def update(self, cluster: ClusterFile) -> None:
         """Copy what has changed, and remove the copy of what is gone or no longer needed."""
         settings, web = self._settings, cluster.web or Web()
-        tls = web.listen != "loopback" and settings.place in serving(web, cluster.cluster.voters)
+        tls = web.listen != "loopback" and settings.place in serving(web, cluster.full_voters())
         page = page_originals(cluster, settings.secrets) if tls else (None, None)
         originals: dict[str, Path | None] = {
             **{f"secrets/{name}": settings.secrets / name for name in (*SECRETS, *PUBLIC_KEYS)},

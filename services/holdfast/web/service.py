@@ -63,7 +63,7 @@ class _Page:
             else:
                 await self._listen(site)
         except HoldfastError as error:
-            problem = f"{error.place}: {error.problem}; cure: {error.cure}"[:1000]
+            problem = f"{error.place}: {error.problem}; cure: {error.cure}"
         state = PageReply(url=site.url if site else "", problem=problem)
         if state == self._state:
             return

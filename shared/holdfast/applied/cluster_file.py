@@ -17,7 +17,8 @@ from holdfast.applied.restarts import outstanding
 from holdfast.applied.signed import digest, named, unpack
 from holdfast.applied.stored import Home, Kept
 from holdfast.config import ClusterFile, claims
-from holdfast.config.live import LIVE, Key
+from holdfast.config.comparison import Key
+from holdfast.config.live import LIVE
 from holdfast.config.load import load, understood
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError

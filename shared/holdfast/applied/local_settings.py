@@ -9,7 +9,8 @@ from collections.abc import Collection
 from typing import Any
 
 from holdfast.config import ClusterFile
-from holdfast.config.live import Key, differing, layout, settings
+from holdfast.config.comparison import Key, same
+from holdfast.config.live import differing, layout, settings
 from holdfast.config.load import understood
 from holdfast.config.model import VolumeResource
 
@@ -35,7 +36,7 @@ def overridden(applied: ClusterFile, own: ClusterFile, base: ClusterFile | None)
             return base is not None and key[1] not in used
         return key in theirs
 
-    edited = [key for key in differing(theirs, ours) if ours.get(key) != before.get(key)]
+    edited = [key for key in differing(theirs, ours) if not same(ours.get(key), before.get(key))]
     return [*differing(layout(applied), layout(own)), *filter(counts, edited)]
 
 
@@ -53,7 +54,7 @@ def merged(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFi
             group["nodes"] = [name for name in group["nodes"] if name in tree["nodes"]]
     text = tomlkit.dumps(tree).encode()
     cluster = understood(text, "the applied configuration with this place's settings").cluster
-    return (cluster, own) if cluster == ours.cluster else (cluster, text)  # for its comments
+    return (cluster, own) if same(cluster, ours.cluster) else (cluster, text)  # for its comments
 
 
 def _copy(key: Key, source: dict[str, Any], target: dict[str, Any]) -> None:

@@ -5,12 +5,12 @@ it needs the restart, and its supervisor starts it again.
 """
 
 import contextlib
-import time
 from collections.abc import Collection
 from pathlib import Path
 
 import msgspec
 
+from holdfast.clock import changed_within
 from holdfast.local.files import replace_atomically
 from holdfast.local.state_folder import ALIVE
 from holdfast.wire.configurations import Loaded
@@ -51,7 +51,7 @@ def reports(state: Path) -> dict[str, Loaded]:
 def _alive(file: Path) -> bool:
     """A service that was killed has left its report behind."""
     try:
-        return time.time() - file.stat().st_mtime < _SILENT
+        return changed_within(file, _SILENT)
     except PermissionError:
         return True  # the service runs as another user
 

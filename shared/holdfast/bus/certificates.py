@@ -14,7 +14,10 @@ from holdfast.errors import HoldfastError
 NOTICE_DAYS = 60
 """So long before the end people are told."""
 URGENT_DAYS = 14
-CURE = "`holdfast init --renew` makes new ones (docs/operate.md, Renew the certificates)"
+CURE = (
+    "`holdfast init --renew` makes new ones "
+    "(see `Renew the certificates` in `holdfast manual operate`)"
+)
 SOON = 5.0
 """Seconds between two handshakes of which the first did not lead to a connection."""
 LOG_EVERY = 3600.0

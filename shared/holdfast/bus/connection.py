@@ -67,6 +67,12 @@ class Connection:
         self.client = FailFastClient(local)
         self.echo = True
         """Whether its subscriptions receive its own messages. To be set before `connect`."""
+        self.quiet = False
+        """Whether it is a side connection, whose coming and going is not worth a line of log."""
+        self.doubted = asyncio.Event()
+        """Set when a request finds no answer, for `holdfast.bus.own_server`."""
+        self.unlinked: list[str] = []
+        """The places whose servers run, but were last found to pass nothing to this place's."""
         self._name, self.inbox, self._seed, self._tls = name, inbox, seed, tls
         self._server = ""
         self._last_error: Exception | None = None
@@ -144,6 +150,8 @@ class Connection:
             return None  # the key in memory may still be good
 
     def _complain(self) -> None:
+        if self.quiet:
+            return
         if expired(self._last_error):
             _log.error(
                 "no connection to the bus: the certificate of a nats-server has expired. Cure: %s",
@@ -169,7 +177,8 @@ class Connection:
     async def _reconnected(self) -> None:
         url = self.client.connected_url
         self._server = url.netloc if url else "?"
-        _log.info("connected to the bus at %s", self._server)
+        level = logging.DEBUG if self.quiet else logging.INFO
+        _log.log(level, "connected to the bus at %s", self._server)
         self._refusal_logged = False
         self.ready.set()
         for callback in self.on_connected:
@@ -179,7 +188,7 @@ class Connection:
         if not self.ready.is_set():
             return
         self.ready.clear()
-        if not self._closing:
+        if not (self._closing or self.quiet):
             _log.warning("disconnected from the bus at %s", self._server)
         self.client.give_up_requests()
         for callback in self.on_disconnected:
@@ -217,12 +226,14 @@ class Connection:
         try:
             return await self.client.request(subject, payload, timeout=timeout, headers=headers)
         except (nats.errors.TimeoutError, nats.errors.StaleConnectionError) as error:
+            self.doubted.set()
             raise BusTimeout(
                 "no answer in time; whether the request had its effect is unknown",
                 place=subject,
                 cure="it is repeated where that is safe; else look at the receiver's log",
             ) from error
         except nats.errors.Error as error:
+            self.doubted.set()
             raise unavailable(subject, error) from error
 
     def require_connection(self, subject: str) -> None:

@@ -24,6 +24,11 @@ def bus_of(cluster: ClusterFile, place: str, service: str, secrets: Path) -> Bus
     return _bus(cluster, place, service, secrets, _servers(cluster, place))
 
 
+def server_places(cluster: ClusterFile, place: str) -> list[str]:
+    """The place of each server of `bus_of`, in its order."""
+    return [name for name, _ in _servers(cluster, place)]
+
+
 def urls(cluster: ClusterFile, *, tls: bool) -> list[str]:
     """All nats-servers at every address they have, for a program that runs at no place."""
     return _urls(cluster, _servers(cluster, ""), tls=tls)

@@ -70,7 +70,7 @@ class Rejects:
             return
         _log.warning("rejected %s message %d on %s: %s", kind, count, subject, reason)
         rejected = MessageRejected(
-            message_subject=pair[0], kind=pair[1], reason=reason[:1000], count=count
+            message_subject=pair[0], kind=pair[1], reason=reason, count=count
         )
         try:
             self._report(rejected)

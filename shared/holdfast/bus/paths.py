@@ -1,9 +1,11 @@
-"""Several networks between the places: what keeps a node alive goes over all of them at once.
+"""Direct connections beside the bus, which carry what keeps a node alive: pulses and votes.
 
-A path is a direct connection to the nats-server of one other place, over one network. Pulses and
-votes take every path that is up, besides the bus, so no loss of a single network delays them, not
-even until the bus has found its way round it. The first to arrive counts. With one network there
-are no paths, and all goes over the bus alone.
+A path is a direct connection to the nats-server of one place, over one network. With several
+networks, pulses and votes take every path that is up, so no loss of a single network delays them.
+The first to arrive counts.
+
+The bus can also fail between two servers that both answer. So a place without such a path has a
+spare one, which is open only while its voter does not answer over the bus.
 """
 
 import asyncio
@@ -18,11 +20,14 @@ import nats.errors
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.config import ClusterFile
+from holdfast.errors import HoldfastError
 from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
 
 CLOSE_WITHIN = 0.2
 DIAL_AGAIN = 1.0
 """Seconds before a connection that was closed for good, not merely lost, is opened anew."""
+SPARE_FOR = 5.0
+"""Seconds for which a spare path stays open at least after the last unanswered request."""
 _SPEAKERS = ("monitor", "hands")
 _log = logging.getLogger("holdfast.paths")
 
@@ -33,8 +38,9 @@ Dial = Callable[[str, str], Bus]
 class Path:
     """One direct connection, kept up."""
 
-    def __init__(self, place: str, network: str, dial: Dial) -> None:
-        self.place, self.network = place, network
+    def __init__(self, place: str, network: str, dial: Dial, *, spare: bool = False) -> None:
+        self.place, self.network, self.spare = place, network, spare
+        self.needed = asyncio.Event()
         self._dial = dial
         self._bus: Bus | None = None
 
@@ -46,23 +52,35 @@ class Path:
     async def keep(self, reject: Callable[[str, str, str], None]) -> None:
         """Be connected, again and again, until cancelled. A path that fails ends no service."""
         while True:
-            bus, failed = self._dial(self.place, self.network), asyncio.Event()
+            failed = asyncio.Event()
 
             def fail(error: BaseException, failed: asyncio.Event = failed) -> None:
                 _log.warning("path %s to %s: %r", self.network, self.place, error)
                 failed.set()
 
-            bus.on_fault, bus.reject = fail, reject
-            self._bus = bus
             try:
-                await bus.connect()
-                await failed.wait()
-            except (OSError, nats.errors.Error) as error:
+                bus = self._bus = self._dial(self.place, self.network)
+                bus.on_fault, bus.reject, bus.quiet = fail, reject, self.spare
+                try:
+                    await bus.connect()
+                    await failed.wait()
+                finally:
+                    self._bus = None
+                    await bus.close(CLOSE_WITHIN)
+            except (OSError, nats.errors.Error, HoldfastError) as error:
                 fail(error)
-            finally:
-                self._bus = None
-                await bus.close(CLOSE_WITHIN)
             await asyncio.sleep(DIAL_AGAIN)
+
+    async def keep_while_needed(self, reject: Callable[[str, str, str], None]) -> None:
+        """Be connected for as long as `needed` is set again and again, until cancelled."""
+        while True:
+            await self.needed.wait()
+            async with asyncio.TaskGroup() as tasks:
+                keeping = tasks.create_task(self.keep(reject))
+                while self.needed.is_set():
+                    self.needed.clear()
+                    await asyncio.sleep(SPARE_FOR)
+                keeping.cancel()
 
 
 class Paths:
@@ -77,12 +95,21 @@ class Paths:
             for network in networks
             if other != place and len(networks) > 1
         ]
+        self._spares = {
+            other: Path(other, networks[0], dial, spare=True)
+            for other in cluster.places()
+            if other == place or len(networks) == 1
+        }
+        self._unanswered: set[str] = set()
+        """The voters that did not answer the last request over the bus."""
         self._asking: set[asyncio.Task[Any]] = set()
 
     def start(self, spawn: Callable[[Coroutine[Any, Any, None], str], object]) -> None:
-        """Keep every path up, in tasks of the caller's. None if there is only one network."""
+        """Keep the paths up, and open the spare ones when needed, in tasks of the caller's."""
         for path in self._paths:
             spawn(path.keep(self._reject), f"path {path.network} to {path.place}")
+        for path in self._spares.values():
+            spawn(path.keep_while_needed(self._reject), f"spare path to {path.place}")
 
     def up(self) -> dict[tuple[str, str], bool]:
         """Whether each path is up, by place and network; empty if there is only one network."""
@@ -94,16 +121,19 @@ class Paths:
         Whom it does not reach is told all of it by the next one.
         """
         sends = [self._send(self._bus, subjects.pulse(self._place), pulse, within)]
-        for path in self._paths:
-            if path.bus is not None:
+        for path, bus in self._open():
+            if path.place in self._unanswered:
+                # The deciders of other places may have moved to that server, and must hear it too.
+                sends.append(self._send(bus, subjects.pulse(self._place), pulse, within))
+            elif not path.spare:
                 subject = subjects.path_pulse(self._place, path.place, path.network)
-                sends.append(self._send(path.bus, subject, pulse, within))
-        await (asyncio.gather(*sends) if self._paths else sends[0])
+                sends.append(self._send(bus, subject, pulse, within))
+        await (asyncio.gather(*sends) if sends[1:] else sends[0])
 
     async def subscribe_pulses(
         self, handler: Callable[[MonitorPulse | RecoveryPulse], None]
     ) -> None:
-        """Call `handler` for every pulse, once, and never for one older than the last."""
+        """Call `handler` for every pulse. With several networks, repeated ones are left out."""
         if not self._paths:
             await self._bus.subscribe(subjects.PULSES, Pulse, handler)
             return
@@ -126,16 +156,32 @@ class Paths:
     ) -> Any:
         """The voter's first answer over any path, in `timeout` seconds. Raises the bus's BusError.
 
-        The voter may hear the request several times, which is the same vote each time.
+        The voter may hear the request several times, which is the same vote each time. One that
+        the bus does not reach is asked at every server, because it may have left its own.
         """
         subject = subjects.lease(voter)
-        buses = [path.bus for path in self._paths if path.place == voter and path.bus is not None]
-        if not buses:
-            return await self._bus.request(subject, request, reply, timeout=timeout)
+
+        async def over_the_bus() -> Any:
+            try:
+                answer = await self._bus.request(subject, request, reply, timeout=timeout)
+            except BusError:
+                self._unanswered.add(voter)
+                if voter in self._spares:
+                    self._spares[voter].needed.set()
+                raise
+            self._unanswered.discard(voter)
+            return answer
+
         questions = [
-            bus.request(subject, request, reply, timeout=timeout) for bus in [self._bus, *buses]
+            bus.request(subject, request, reply, timeout=timeout)
+            for path, bus in self._open()
+            if voter in self._unanswered or (path.place == voter and not path.spare)
         ]
-        return await self._first(questions)
+        return await (self._first([over_the_bus(), *questions]) if questions else over_the_bus())
+
+    def _open(self) -> list[tuple[Path, Bus]]:
+        paths = (*self._paths, *self._spares.values())
+        return [(path, path.bus) for path in paths if path.bus is not None]
 
     async def _first(self, questions: Sequence[Coroutine[Any, Any, Any]]) -> Any:
         """The first success. The others end by their own deadlines; none is left out of sight."""

@@ -22,6 +22,8 @@ from holdfast.events import CONTENT_TYPE
 ACK_WAIT_NS = 30 * 10**9
 MAX_ACK_PENDING = 1000
 TIMEOUT = 2.0
+LAST_VALUE_LINGERS = 5
+"""Seconds for which the server keeps the last value of what was removed."""
 _NOTHING_THERE = 10037
 
 
@@ -48,6 +50,13 @@ async def ensure(bus: Bus, voters: int, *, reserve: bool = False) -> None:
     )
 
 
+async def kept_entities(bus: Bus) -> set[str]:
+    """Return the entities that have a last value. Raises a BusError."""
+    call, request = f"STREAM.INFO.{subjects.STATE_STREAM}", {"subjects_filter": subjects.STATES}
+    kept = (await jetstream.api(bus, call, request, timeout=TIMEOUT))["state"].get("subjects", ())
+    return {"/".join(subject.split(".")[2:]) for subject in kept}
+
+
 async def read_last_value(bus: Bus, entity: str) -> tuple[bytes | None, int]:
     """The last value and its revision; None and 0: there is none. Raises a BusError."""
     request = {"last_by_subj": subjects.state(entity)}
@@ -63,11 +72,16 @@ async def read_last_value(bus: Bus, entity: str) -> tuple[bytes | None, int]:
 
 
 async def write_last_value(
-    bus: Bus, entity: str, value: bytes, revision: int, *, reserve: bool = False
+    bus: Bus, entity: str, value: bytes, revision: int, *, reserve: bool = False, last: bool = False
 ) -> int:
-    """Put a value in the place of the one at `revision`; the new revision. Raises a BusError."""
+    """Replace the value at `revision`, and return the new revision. Raises a BusError.
+
+    With `last`, the server drops the value after a few seconds, since nobody may delete one.
+    """
     plain, content = subjects.state(entity), {"Content-Type": CONTENT_TYPE}
     headers = {"Nats-Expected-Last-Subject-Sequence": str(revision), **content}
+    if last:
+        headers["Nats-TTL"] = str(LAST_VALUE_LINGERS)
     if reserve:
         with contextlib.suppress(BusUnavailable):  # the stream is not reserved yet
             written = await jetstream.publish(

@@ -232,7 +232,7 @@ class Gate:
         self, request: msgspec.Struct, reason: str, *, transient: bool = False
     ) -> msgspec.Struct:
         """In the form that the sender expects, of whichever version."""
-        reason = reason[:1000]
+        reason = reason
         if isinstance(request, VolumeRequest):
             return VolumeAnswer(ok=False, text=reason)
         if isinstance(request, ViewRequest):

@@ -11,55 +11,32 @@ The records of volumes are in `holdfast.volumes`.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Protocol
 
 import msgspec
 
-from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
+from holdfast.bus.debts import Debts
 from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.streams import OWNERSHIP_STREAM, ensure_streams, move_stream_leaders
 from holdfast.bus.subjects import OWNERSHIP_BUCKET
 from holdfast.bus.watch import Watch
 from holdfast.events import Draft
-from holdfast.events.owed import Owed
 from holdfast.overrides import OVERRIDES_KEY, Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.wire import MAX_MESSAGE_BYTES
 from holdfast.wire.configurations import SLOTS, Configuration
 
 __all__ = ["OWNERSHIP_STREAM", "OwnershipStore", "ensure_streams", "move_stream_leaders"]
 
 _PREFIX = f"$KV.{OWNERSHIP_BUCKET}."
-_ROOM = MAX_MESSAGE_BYTES - 256
-"""Bytes of a value, which leave room for the headers."""
 _CONFIGURATION = "_configuration-"
 """No name of a group begins with an underscore."""
-
-
-class Debts(Protocol):
-    """Knows the events that the bucket's values owe."""
-
-    def carried(self, key: str, new: list[Draft]) -> list[Owed]:
-        """What the next write to the key owes, the oldest first."""
-        ...
-
-    def stored(self, key: str, owed: list[Owed], revision: int) -> None:
-        """The key has this value now."""
-
-
-class _Owing(msgspec.Struct):
-    """The field that every value may have beside its own."""
-
-    owed: list[Owed] = []
 
 
 class OwnershipStore:
     """The bucket `ha_ownership`: one record per group, and the overrides."""
 
     def __init__(self, bus: Bus, debts: Debts | None = None) -> None:
-        self._bus, self._debts = bus, debts
-        self._owing_decoder = msgspec.json.Decoder(_Owing)
+        self._bus, self._debts = bus, debts or Debts()
         self._decoder = msgspec.json.Decoder(OwnershipRecord)
         self._overrides_decoder = msgspec.json.Decoder(Overrides)
         self._configuration_decoder = msgspec.json.Decoder(Configuration)
@@ -102,18 +79,7 @@ class OwnershipStore:
         timeout: float,
         owes: Sequence[Draft],
     ) -> int:
-        owed = self._debts.carried(key, list(owes)) if self._debts else []
-        payload = msgspec.json.encode(value)
-        while owed and len(payload) + len(msgspec.json.encode(owed)) > _ROOM:
-            del owed[0]  # a failover must not wait for the event log
-        if owed:
-            payload = msgspec.json.encode(msgspec.to_builtins(value) | {"owed": owed})
-        written = await jetstream.compare_and_set(
-            self._bus, _PREFIX + key, payload, revision, timeout=timeout
-        )
-        if self._debts:
-            self._debts.stored(key, owed, written)
-        return written
+        return await self._debts.write(self._bus, _PREFIX + key, value, revision, timeout, owes)
 
     async def watch(
         self,
@@ -136,8 +102,7 @@ class OwnershipStore:
         """
 
         def receive(key: str, value: bytes, revision: int) -> None:
-            if self._debts and not isinstance(owing := decode(value, self._owing_decoder), Bad):
-                self._debts.stored(key, owing.owed, revision)
+            self._debts.seen(key, value, revision)
             if key == OVERRIDES_KEY:
                 orders = decode(value, self._overrides_decoder)
                 overrides(None if isinstance(orders, Bad) else orders, revision)

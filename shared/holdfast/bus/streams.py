@@ -31,7 +31,7 @@ BUCKET_BYTES = 64 * 1024 * 1024
 HISTORY = 5
 DUPLICATE_WINDOW_NS = 600 * 10**9
 
-_NOT_FOUND = 10059
+_NOT_FOUND, _NO_PEERS = 10059, 10005
 _log = logging.getLogger("holdfast.streams")
 
 
@@ -100,6 +100,7 @@ def state_settings(replicas: int) -> dict[str, Any]:
         "deny_delete": True,
         "deny_purge": True,
         "allow_direct": True,
+        "allow_msg_ttl": True,
         "discard": "old",
         "max_msgs_per_subject": 1,
         "max_bytes": BUCKET_BYTES,
@@ -169,7 +170,7 @@ async def _ensure(bus: Bus, settings: dict[str, Any], remembered: str) -> str:
             f"the bucket that this cluster has had since {remembered} {what}",
             place=name,
             cure="nothing is started until this is repaired: see `The ownership records are lost` "
-            "in docs/failures.md",
+            "in `holdfast manual failures`",
         )
     if info is None:
         info = await jetstream.api(bus, f"STREAM.CREATE.{name}", settings, timeout=CALL_TIMEOUT)
@@ -181,9 +182,14 @@ async def _ensure(bus: Bus, settings: dict[str, Any], remembered: str) -> str:
     differing = {key for key, value in settings.items() if present.get(key, False) != value}
     if differing:
         _log.warning("stream %s differs in %s, correcting", name, ", ".join(sorted(differing)))
-        await jetstream.api(
-            bus, f"STREAM.UPDATE.{name}", {**present, **settings}, timeout=CALL_TIMEOUT
-        )
+        try:
+            await jetstream.api(
+                bus, f"STREAM.UPDATE.{name}", {**present, **settings}, timeout=CALL_TIMEOUT
+            )
+        except StoreRefused as error:
+            # A voter whose server has not joined yet must not keep a leader from its work.
+            if error.code != _NO_PEERS or differing != {"num_replicas"}:
+                raise
     return str(info["created"])
 
 

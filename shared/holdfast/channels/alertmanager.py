@@ -4,6 +4,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from holdfast import clock
 from holdfast.channels.plain import MAX_LINES, line
 from holdfast.events import Envelope, EventData, Health
 from holdfast.events.health import CauseDiagnosed, HealthSignal
@@ -57,7 +58,7 @@ def alerts(envelope: Envelope) -> bytes:
         labels["cause"] = data.cause
     elif isinstance(data, HealthSignal) and explanatory(data.probe):
         labels |= {"probe": data.probe, "layer": data.layer.value}
-        ends = {"endsAt": envelope.time} if data.state is Health.OK else {}
+        ends = {"endsAt": _not_ahead(envelope.time)} if data.state is Health.OK else {}
     alert = {
         "labels": labels,
         "annotations": {
@@ -66,7 +67,7 @@ def alerts(envelope: Envelope) -> bytes:
             "event": envelope.id,
             **_command(data),
         },
-        "startsAt": envelope.time,
+        "startsAt": _not_ahead(envelope.time),
     }
     return msgspec.json.encode([alert | ends])
 
@@ -90,10 +91,16 @@ def _incident(
             **({"cause": data.cause} if data.cause else {}),
             **_command(data),
         },
-        "startsAt": data.since,
+        "startsAt": _not_ahead(min(data.since, envelope.time)),
     }
-    ends = {"endsAt": envelope.time} if isinstance(data, IncidentResolved) else {}
+    ends = {"endsAt": _not_ahead(envelope.time)} if isinstance(data, IncidentResolved) else {}
     return msgspec.json.encode([alert | ends])
+
+
+def _not_ahead(time: str) -> str:
+    """Return the time, or now if it is later. Alertmanager refuses an alert that begins after its
+    `resolve_timeout`, and keeps one firing that ends in the future."""
+    return min(time, clock.wall_time())
 
 
 def _summary(envelope: Envelope) -> str:

@@ -158,7 +158,7 @@ def _unanswered(error: BusError) -> Unreachable:
 
 async def ask_place(bus: Bus, request: PlaceRequest) -> PlaceReply | None:
     """None: the place is down, or its version does not know the request."""
-    timeout = PLACE_TIMEOUT if request.check is None else CHECK_TIMEOUT
+    timeout = CHECK_TIMEOUT if request.check or request.install else PLACE_TIMEOUT
     try:
         return await bus.request(subjects.admin("decider"), request, PlaceReply, timeout=timeout)
     except BusError:

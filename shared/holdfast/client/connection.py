@@ -13,10 +13,11 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
+from nats.errors import NoRespondersError
 
 from holdfast.applied.cluster_file import recall
 from holdfast.bus import subjects
-from holdfast.bus.bus import Bus
+from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.certificates import CURE, ending, expired
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.requests import Signer
@@ -26,9 +27,11 @@ from holdfast.config.problem import ConfigError
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
 from holdfast.local import image
+from holdfast.wire import StatusRequest
 
 CLUSTER_FILE = "cluster.json"
 CONNECT_TIMEOUT = 5.0
+LISTENS_WITHIN = 0.25
 PLACE = Path("/etc/holdfast")
 DECIDER = "failover_decider"
 
@@ -143,7 +146,35 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
     async def connect(self) -> Bus:
         """The bus as the operator. Raises HoldfastError."""
         user, keys = (f"{DECIDER}@{self.place}", self.secrets) if self.place else ("operator", None)
-        return await connect(self.cluster, self.secrets, user, timeout=CONNECT_TIMEOUT, keys=keys)
+        bus = await connect(self.cluster, self.secrets, user, timeout=CONNECT_TIMEOUT, keys=keys)
+        try:
+            await _find_deciders(bus)
+        except BaseException:
+            await bus.close()
+            raise
+        return bus
+
+
+async def _find_deciders(bus: Bus) -> None:
+    """Move on from a nats-server at which no decider listens: its routes may be blocked."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(CONNECT_TIMEOUT):
+            for url in bus.servers[1:]:
+                if await _decider_listens(bus):
+                    return
+                bus.ready.clear()
+                await bus.client.move_to(url)
+                await bus.ready.wait()
+
+
+async def _decider_listens(bus: Bus) -> bool:
+    """A server says at once that nobody listens. Silence only means that nobody leads."""
+    question = msgspec.json.encode(StatusRequest(brief=True))
+    try:
+        await bus.call(asking_subject(bus), question, timeout=LISTENS_WITHIN)
+    except BusError as error:
+        return not isinstance(error.__cause__, NoRespondersError)
+    return True
 
 
 def state_folder(state: Path | None) -> Path:

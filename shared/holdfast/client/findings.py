@@ -5,11 +5,12 @@ no reason for an exit code that wakes somebody.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
-from holdfast.client import arguments, migrations, rehearsals, volume_view
+from holdfast.client import arguments, cures, migrations, rehearsals, volume_view
+from holdfast.client.cures import Cure
 from holdfast.events.fields import Health, Layer
 from holdfast.events.sentences.words import number
 from holdfast.kinds.adoptable import stays_behind
@@ -23,7 +24,7 @@ from holdfast.wire import (
     StatusReply,
 )
 from holdfast.wire.comparisons import with_cure
-from holdfast.wire.pulses import FAILED_REHEARSAL
+from holdfast.wire.replies import RehearsalStatus
 
 MOST_ALIKE = 3
 """Findings of explanatory probes that get a line each, for one node and layer."""
@@ -50,6 +51,8 @@ class Finding(msgspec.Struct, frozen=True):
     wrong: bool = True
     command: str = ""
     """What a person has to type. Such a finding is critical, whatever work is announced."""
+    cures: tuple[Cure, ...] = ()
+    """What may help with a problem that is not critical."""
 
 
 def findings(reply: StatusReply) -> Iterator[Finding]:
@@ -66,11 +69,14 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
             f"the voter of {voter} is silent: the cluster can survive fewer further losses; check "
             "that machine, its network and its service failover_decider"
         )
-        yield Finding(text, not everywhere and voter not in emptied)
+        yield Finding(
+            text, not everywhere and voter not in emptied, cures=(cures.of_silence(voter),)
+        )
     nodes = {node.node for node in reply.nodes}
     for place, notice in reply.notices.items():
         what = "node" if place in nodes else "witness"
-        yield Finding(f"{what} {place}: {notice}", not everywhere)
+        helps = cures.of_notice(place, reply.notice_probes.get(place, ()))
+        yield Finding(f"{what} {place}: {notice}", not everywhere, cures=helps)
     for mark in reply.marks:
         yield Finding(_mark(mark), mark.kind != "maintenance", mark.command)
     for one in reply.scheduled:
@@ -79,7 +85,10 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
         yield Finding(f"the lease of {name} ends before the work on the network does")
     for loss in reply.unbearable:
         text = f"the cluster could not survive the loss of {loss.node}: {loss.reason}"
-        yield Finding(text, bool(loss.command) or not (everywhere or emptied), loss.command)
+        wrong = bool(loss.command) or not (everywhere or emptied)
+        unready = {name for one in reply.groups if one.owner == loss.node for name in one.unready}
+        back = [Cure(command=loss.way_back)] if loss.way_back else []
+        yield Finding(text, wrong, loss.command, (*map(cures.of_standby, sorted(unready)), *back))
     if reply.overridden:
         text = (
             f"the cluster file of {reply.leader} overrides the applied configuration in "
@@ -101,16 +110,31 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
                 yield replace(found, wrong=found.wrong and not announced)
     for group in reply.groups:
         announced = everywhere or group.group in groups or group.owner in left_alone
-        told = [one.node for one in reply.rehearsals if one.group == group.group]
+        told = {last.node: last for last in reply.rehearsals if last.group == group.group}
         for found in _group(group, told):
             yield replace(found, wrong=bool(found.command) or (found.wrong and not announced))
     for rehearsal in reply.rehearsals:
         standbys = (one for one in reply.rehearsals if one.group == rehearsal.group)
         wrong = all(one.outcome == "failed" for one in standbys) and rehearsal.group not in groups
+        again = replace(cures.of_standby(rehearsal.node), command=rehearsals.command(rehearsal))
         for text, cure in rehearsals.warnings(rehearsal):
-            yield Finding(f"{text}; {cure}", wrong and not everywhere)
+            yield Finding(f"{text}; {cure}", wrong and not everywhere, cures=(again,))
     for where, text in (*volume_view.complaints(reply.volumes), *_unreported_copies(reply)):
-        yield Finding(text, not everywhere and where not in emptied)
+        yield Finding(text, not everywhere and where not in emptied, cures=(cures.of_copy(where),))
+
+
+def cures_of(found: Iterable[Finding]) -> list[Cure]:
+    """The cures for these findings, each once. The commands of the critical ones come first."""
+    wrong = [finding for finding in found if finding.wrong]
+    critical = [Cure(command=finding.command) for finding in wrong if finding.command]
+    return list(dict.fromkeys([*critical, *(cure for one in wrong for cure in one.cures)]))
+
+
+def last_resorts(found: Collection[Finding]) -> Iterator[str]:
+    """A sentence for each command that may help, unless a finding names it."""
+    for command in dict.fromkeys(cure.command for cure in cures_of(found) if cure.command):
+        if not any(command in (one.command, *one.text.split("`")) for one in found):
+            yield f"If that lasts after a repair, or the machine is lost: {command}"
 
 
 def degradations(reply: StatusReply) -> Iterator[str]:
@@ -123,7 +147,8 @@ def unpromised(reply: StatusReply) -> list[str]:
     work = max((mark.left or 0.0 for mark in reply.marks if mark.network), default=0.0)
     needed = LASTS * work - ANNOUNCED_WITHIN
     holders = (node for node in reply.nodes if node.state == "alive" and node.lease_valid)
-    return [node.node for node in holders if node.lease_lasts < needed]
+    only = [name for mark in reply.marks for name in mark.hosts]
+    return [n.node for n in holders if n.lease_lasts < needed and (n.node in only or not only)]
 
 
 def why_not_in_force(reply: StatusReply, incident: str) -> str:
@@ -155,23 +180,31 @@ def _unreported_copies(reply: StatusReply) -> Iterator[tuple[str, str]]:
 def _mark(mark: MarkStatus) -> str:
     ends = "" if mark.left is None else f" for {mark.left / 60:.0f} min more"
     if mark.network:
-        return f"the network is in maintenance{ends}: {mark.reason}"
+        return (
+            f"the {'main site' if mark.hosts else 'network'} is in maintenance{ends}: {mark.reason}"
+        )
     state = "kept empty" if mark.drained else f"in {mark.kind}"
     return f"{mark.scope} {mark.name} is {state}{ends}: {mark.reason}"
 
 
-def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+def _absence(node: NodeStatus) -> str:
+    """Why the node can run no group at all; empty if it can."""
     if node.leaving:
-        silent = "" if node.state == "alive" else _silence(node)
-        yield Finding(f"node {node.node}: {node.leaving}{silent}")
-    elif node.state == "unseen":
-        yield Finding(f"node {node.node} has not been heard yet")
-    elif node.state != "alive":
-        yield Finding(f"node {node.node} is {node.state}{_silence(node)}{_kept(node)}")
-    elif not node.lease_valid:
-        yield Finding(f"node {node.node} holds no lease: it may run nothing{_kept(node)}")
+        return f"node {node.node}: {node.leaving}{'' if node.state == 'alive' else _silence(node)}"
+    if node.state == "unseen":
+        return f"node {node.node} has not been heard yet"
+    if node.state != "alive":
+        return f"node {node.node} is {node.state}{_silence(node)}{_kept(node)}"
+    lacks = f"node {node.node} holds no lease: it may run nothing{_kept(node)}"
+    return "" if node.lease_valid else lacks
+
+
+def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+    if absence := _absence(node):
+        yield Finding(absence, cures=(cures.of_silence(node.node),))
     if node.watchdog is not None and node.watchdog.problem:
-        yield Finding(f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}")
+        text = f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}"
+        yield Finding(text, cures=(cures.of_probe(node.node, ProbeName.WATCHDOG, Layer.HARDWARE),))
     for risk in node.risks:
         yield Finding(risk, wrong=False)
     yield from _signals(node, dead)
@@ -190,7 +223,8 @@ def _signals(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
             if alike[signal.layer, wrong] > MOST_ALIKE:
                 continue
         probe = f"{signal.layer}, {signal.probe}"
-        yield Finding(f"{signal.entity} is {signal.state} ({probe}): {signal.reason}", wrong)
+        text = f"{signal.entity} is {signal.state} ({probe}): {signal.reason}"
+        yield Finding(text, wrong, cures=(cures.of_probe(signal.node, signal.probe, signal.layer),))
     for (layer, wrong), count in alike.items():
         if count > MOST_ALIKE:
             more = f"{number(count - MOST_ALIKE, 'more finding')} in the layer {layer}"
@@ -245,17 +279,19 @@ def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str
     ]
 
 
-def _group(group: GroupStatus, rehearsed: list[str]) -> Iterator[Finding]:
+def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for text in group.strays.values():
         yield Finding(f"group {group.group}: {text}")
     for node, obstacle in group.unready.items():
         if node in group.strays and group.strays[node].startswith(obstacle):
             continue
-        if node not in rehearsed or not obstacle.startswith(FAILED_REHEARSAL):
+        if node not in rehearsed or not rehearsed[node].quoted_in(obstacle):
             yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
     for text in group.differing.values():
         yield Finding(f"group {group.group}: {with_cure(group.group, text)}", wrong=False)
+    if group.jobs:
+        yield Finding(f"group {group.group}: {group.jobs}", wrong=False)
     for text in group.failed_starts.values():
         yield Finding(f"group {group.group}: {text}", wrong=False)
     for text in kills(group):

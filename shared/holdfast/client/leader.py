@@ -4,12 +4,12 @@ import asyncio
 import getpass
 from collections.abc import Callable
 from typing import Any
-from weakref import WeakSet
 
 from nats.errors import NoRespondersError
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BadReply, Bus, BusError, BusTimeout
+from holdfast.client import presence
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import why_not_in_force
 from holdfast.client.shared_status import shared_status
@@ -28,6 +28,7 @@ from holdfast.wire import (
     StatusReply,
     StatusRequest,
 )
+from holdfast.wire.inspections import ClockReply, ClockRequest
 
 ASK_TIMEOUT = 3.0
 CHANGE_TIMEOUT = 10.0
@@ -40,9 +41,6 @@ LEADER_WITHIN = 15.0
 """Seconds; longer than an election takes."""
 TAKE_OVER_TIMEOUT = 15.0
 STORED_WITHIN = 30.0
-CERTAIN_WITHIN = 6.0
-"""Seconds; longer than a dead node passes for alive in the slowest profile."""
-_asked_before: WeakSet[Bus] = WeakSet()
 
 
 async def ask(
@@ -76,6 +74,15 @@ async def await_leader(bus: Bus) -> None:
         await status_where(bus, lambda status: not status.loading, TAKE_OVER_TIMEOUT, brief=True)
 
 
+async def wall_time_of(bus: Bus, place: str, timeout: float) -> list[float]:
+    """Ask a place's decider for its wall time. The list is empty if it does not answer."""
+    request, subject = ClockRequest(place=place), subjects.admin("inspect")
+    try:
+        return [(await bus.request(subject, request, ClockReply, timeout=timeout)).now]
+    except BusError:
+        return []
+
+
 async def ask_with_retries(
     bus: Bus, request: GroupRequest | ScheduleRequest | OverrideRequest, timeout: float
 ) -> Begun | Refused:
@@ -95,21 +102,25 @@ async def status_where(
     advance: Callable[[StatusReply], object] = lambda _: None,
     *,
     brief: bool = False,
+    certain: bool = False,
 ) -> StatusReply | None:
     """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s.
 
     That time begins anew whenever the value of `advance` changes. `brief`: see `StatusRequest`.
+    A caller that takes places for alive passes `certain`, and waits for `presence.certain` too.
     """
     began = monotonic()
     deadline, reached = began + timeout, None
     with shared_status(bus, brief=brief) as status:
         while monotonic() < deadline:
+            asked = monotonic()
             try:
                 reply = await status.read(ASK_TIMEOUT)
             except BusError:
                 pass  # an election is under way
             else:
-                if wanted(reply):
+                known = not certain or presence.certain(bus, reply, asked, monotonic())
+                if wanted(reply) and known:
                     return reply
                 if (now := advance(reply)) != reached:
                     deadline, reached = monotonic() + timeout, now
@@ -124,23 +135,16 @@ async def read_status(
     """What the leading decider sees. Raises Unreachable.
 
     A change of leader is waited out: the last question is asked `wait` seconds from now at most.
-    A connection's first status also waits until the leader has heard each node anew, or misses it:
-    a node that died just before the command would pass for alive.
+    It also waits, for `wait` seconds at most, until the status is `presence.certain`.
     """
-    began, first = monotonic(), bus not in _asked_before
+    began = asked = monotonic()
     status = await _any_status(bus, wait, brief=brief)
-    _asked_before.add(bus)
-    asked, deadline = began, monotonic() + min(wait, CERTAIN_WITHIN)
-    while first and monotonic() < deadline and not _certain(status, asked - began):
-        await asyncio.sleep(FIRST_POLL + (monotonic() - began) / 8)
+    deadline = monotonic() + wait
+    while monotonic() < deadline and not presence.certain(bus, status, asked, monotonic()):
+        await asyncio.sleep(min(POLL, FIRST_POLL + (monotonic() - began) / 8))
         asked = monotonic()
         status = await _any_status(bus, wait, brief=brief)
     return status
-
-
-def _certain(status: StatusReply, waited: float) -> bool:
-    doubtful = (one for one in status.nodes if one.boot and one.state in ("alive", "unseen"))
-    return not status.loading and all(one.silent_for <= waited for one in doubtful)
 
 
 async def _any_status(bus: Bus, wait: float, *, brief: bool) -> StatusReply:

@@ -29,10 +29,15 @@ def brief(one: RehearsalStatus) -> str:
     return ", ".join(parts) or "scheduled"
 
 
+def command(one: RehearsalStatus) -> str:
+    """The command that repeats the rehearsal."""
+    return f"holdfast rehearse {one.group} --on {one.node}"
+
+
 def warnings(one: RehearsalStatus) -> Iterator[tuple[str, str]]:
     """What needs attention, and the cure."""
     which = f"the rehearsal of {one.group} on {one.node}"
-    again = f"`holdfast rehearse {one.group} --on {one.node}`"
+    again = f"`{command(one)}`"
     if one.outcome == "failed":
         yield f"{which} failed {ago(one.age or 0.0)}: {one.reason}", f"{again} shows the cause"
     if one.overdue:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from datetime import UTC, datetime
+from datetime import datetime
 
 import msgspec
 import nats.errors
@@ -40,7 +40,8 @@ async def is_starting(bus: Bus, cluster: ClusterFile) -> bool:
     since = record.get("cluster", {}).get("leader_since")
     if uptimes or not since:
         return False
-    return _just_booted((datetime.now(UTC) - datetime.fromisoformat(since)).total_seconds())
+    led = datetime.fromisoformat(record["ts"]) - datetime.fromisoformat(since)  # by one clock
+    return _just_booted(abs(led.total_seconds()))
 
 
 def _just_booted(uptime: float | None) -> bool:

@@ -7,6 +7,7 @@ from msgspec import UNSET
 from rich.markup import escape
 
 from holdfast.client.tables import Table
+from holdfast.codes import Code
 from holdfast.events.sentences.words import number
 from holdfast.wire.volumes import (
     Comparing,
@@ -180,7 +181,8 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
             continue
         if copy.problem:
             log = f"; see storage_replication/{copy.volume}/data_path.log in its state folder"
-            yield node, f"{where}: {copy.problem}{log if 'data path' in copy.problem else ''}"
+            logged = Code.DATA_PATH_FAILS.phrase.search(copy.problem)
+            yield node, f"{where}: {copy.problem}{log if logged else ''}"
         elif copy.stale:
             yield node, f"{where} is behind: {_STALE}"
         elif copy.standing not in ("in_sync", "following"):

@@ -40,7 +40,7 @@ def sites(cluster: ClusterFile, environment: Mapping[str, str]) -> dict[str, Sit
         return _launched(environment)
     found: dict[str, Site] = {}
     used: Counter[str] = Counter()
-    for name in serving(web, cluster.cluster.voters):
+    for name in serving(web, cluster.full_voters()):
         if name not in cluster.places():
             continue  # removed from the cluster since the configuration was applied
         address = cluster.places()[name].address

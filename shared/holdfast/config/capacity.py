@@ -2,104 +2,120 @@
 
 from collections.abc import Collection, Iterator, Mapping
 
-from holdfast.config import machines
-from holdfast.config.model import MAX_REPLICAS, ClusterFile
+from holdfast.config import machines, placement
+from holdfast.config.model import MAX_REPLICAS, ClusterFile, VolumeResource
 from holdfast.config.problem import Problem
+from holdfast.config.volume_check import copied
+
+DISTANT = "it is at another site, to which only an operator moves a group"
+_MORE_ROOM = "raise a `capacity`, lower a `load`, add nodes to the group, or leave it out"
+_SPREAD = "spread the places over more machines, each with a fence device for its power"
 
 
 def weaknesses(cluster: ClusterFile) -> list[str]:
     """What the file promises too much, one sentence each; none when every loss could be borne."""
+    return [found.problem for found in _weaknesses(cluster).values()]
+
+
+def refused(cluster: ClusterFile, in_use: ClusterFile | None = None) -> list[Problem]:
+    """Return the weaknesses as problems if the file says `enforce`.
+
+    This is never asked when a file is loaded, so a weak cluster goes on. A weakness that an
+    enforcing file `in_use` has already, which an earlier version missed, prevents no change.
+    """
+    if cluster.cluster.admission != "enforce":
+        return []
+    known = _weaknesses(in_use) if in_use and in_use.cluster.admission == "enforce" else {}
+    return [found for key, found in _weaknesses(cluster).items() if key not in known]
+
+
+def _weaknesses(cluster: ClusterFile) -> dict[tuple[str, str], Problem]:
+    """Return the weaknesses by what is lost and by what suffers from it."""
     homes = place(cluster, {})
-    found = [f"{group} has no place: {why}" for group, why in _homeless(cluster, homes)]
-    for lost in cluster.nodes:
-        found += [
-            f"the cluster could not survive the loss of {lost}: {why}"
-            for why in _displaced(cluster, homes, [lost])
-        ]
+    found = {
+        ("", group): Problem(key="groups", problem=f"{group} has no place: {why}", cure=_MORE_ROOM)
+        for group, why in _homeless(cluster, homes, ())
+    }
+
+    def add(lost: str, reasons: Mapping[str, str], cure: str) -> None:
+        for subject, why in reasons.items():
+            if why:
+                problem = f"the cluster could not survive the loss of {lost}: {why}"
+                found[lost, subject] = Problem(key="groups", problem=problem, cure=cure)
+
+    for node in cluster.nodes:
+        add(node, _displaced(cluster, homes, [node]), _MORE_ROOM)
+    used = {node for group in cluster.groups.values() if group.redundant for node in group.nodes}
     for machine, places in machines.named(cluster).items():
-        used = {node for one in cluster.groups.values() if one.redundant for node in one.nodes}
-        reasons = [
-            machines.without_majority(cluster, places),
-            *(machines.unprovable(cluster, node) for node in places if node in used),
-            *(_displaced(cluster, homes, places) if len(cluster.nodes.keys() & places) > 1 else ()),
-        ]
-        found += [
-            f"the cluster could not survive the loss of machine {machine}: {why}"
-            for why in filter(None, reasons)
-        ]
+        reasons = {"the votes": machines.without_majority(cluster, places)}
+        reasons |= {f"node {n}": machines.unprovable(cluster, n) for n in places if n in used}
+        if len(cluster.nodes.keys() & places) > 1:
+            reasons |= _displaced(cluster, homes, places)
+        add(f"machine {machine}", reasons, _SPREAD)
     return found
 
 
 def _displaced(
-    cluster: ClusterFile, homes: dict[str, str | None], lost: Collection[str]
-) -> Iterator[str]:
-    kept = {group: node for group, node in homes.items() if node and node not in lost}
-    for group, why in _homeless(cluster, place(cluster, kept, lost)):
-        if homes[group] and cluster.groups[group].redundant:
-            yield f"{group} would have no place: {why}"
-
-
-def refused(cluster: ClusterFile) -> list[Problem]:
-    """The same as problems, for `holdfast config check`, where the file says `enforce`.
-
-    Never when a file is loaded: a cluster that lost a host, and is weak now, must go on.
-    """
-    if cluster.cluster.admission != "enforce":
-        return []
-    cure = "raise a `capacity`, lower a `load`, add nodes to the group, or leave it out"
-    spread = "spread the places over more machines, each with a fence device for its power"
-    return [
-        Problem(key="groups", problem=one, cure=spread if "loss of machine " in one else cure)
-        for one in weaknesses(cluster)
-    ]
+    cluster: ClusterFile, homes: Mapping[str, str | None], lost: Collection[str]
+) -> dict[str, str]:
+    return {
+        group: f"{group} would have no place: {why}"
+        for group, why in _homeless(cluster, place(cluster, homes, lost), lost)
+        if homes[group] and cluster.groups[group].redundant
+    }
 
 
 def place(
-    cluster: ClusterFile, kept: Mapping[str, str | None], lost: Collection[str] = ()
+    cluster: ClusterFile, homes: Mapping[str, str | None], lost: Collection[str] = ()
 ) -> dict[str, str | None]:
-    """A node for each group, or None. `kept` stay where they are; `lost` are no choice."""
-    homes = dict(kept)
+    """Return each group's node, or None, if all nodes but the `lost` ones are well.
+
+    The groups in `homes` stay where they are unless that node is lost.
+    """
+    kept = {group: node for group, node in homes.items() if node and node not in lost}
+    waiting = [name for name, group in cluster.groups.items() if group.enabled and name not in kept]
+    options = {
+        name: {
+            node: ()
+            for node in cluster.groups[name].nodes
+            if node not in lost
+            and not _unable(cluster, name, node, lost if homes.get(name) else ())
+        }
+        for name in waiting
+    }
+    new = [name for name in waiting if not homes.get(name)]
+    placed = kept | placement.place(cluster, {g: [node] for g, node in kept.items()}, options, new)
+    return {group: placed.get(group) for group in cluster.groups}
+
+
+def _unable(cluster: ClusterFile, group: str, node: str, lost: Collection[str]) -> str:
+    """Return why the leader would not choose the node for the group, whatever else runs there."""
+    if cluster.nodes[node].distant:
+        return DISTANT
+    for resource in cluster.groups[group].resources.values() if lost else ():
+        name = resource.volume if isinstance(resource, VolumeResource) else ""
+        volume = copied(cluster).get(name) if name else None
+        if volume is not None and volume.asynchronous and not volume.allowed_loss:
+            return f"only an operator may accept what its copy of volume {name} lacks"
+    return ""
+
+
+def _homeless(
+    cluster: ClusterFile, homes: Mapping[str, str | None], lost: Collection[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each enabled group that has no node, and why."""
+    layout = placement.Layout(cluster, {group: [node] for group, node in homes.items() if node})
     for name, group in cluster.groups.items():
-        if name not in homes:
-            able = (n for n in group.nodes if n not in lost and _fits(cluster, name, n, homes))
-            homes[name] = min(able, key=lambda n: _crowds(cluster, name, n, homes), default=None)
-    return homes
-
-
-def _crowds(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | None]) -> bool:
-    """Whether a group that this one is kept apart from is on the node's machine."""
-    groups = cluster.groups
-    return any(
-        machines.machine_of(cluster, home) == machines.machine_of(cluster, node)
-        for other, home in homes.items()
-        if home and (other in groups[name].apart_from or name in groups[other].apart_from)
-    )
-
-
-def _homeless(cluster: ClusterFile, homes: dict[str, str | None]) -> list[tuple[str, str]]:
-    found = []
-    for name, group in cluster.groups.items():
-        if homes[name] is None:
-            others = " and ".join(group.nodes)
-            found.append((name, f"{others} are lost, full, or kept apart from it"))
-    return found
-
-
-def room(capacity: float, used: float) -> float:
-    """What is left of a capacity. Rounded, so that loads of 0.1 and 0.2 fit into 0.3."""
-    return round(capacity - used, 9) or 0.0  # never -0
-
-
-def _fits(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | None]) -> bool:
-    groups = cluster.groups
-    there = [other for other, home in homes.items() if home == node]
-    if any(other in groups[name].apart_from or name in groups[other].apart_from for other in there):
-        return False
-    if any(homes.get(other) not in (None, node) for other in groups[name].together_with):
-        return False
-    capacity = cluster.nodes[node].capacity
-    used = sum(groups[other].load for other in there)
-    return capacity is None or groups[name].load <= room(capacity, used)
+        if homes[name] or not group.enabled:
+            continue
+        reasons = [
+            f"{node}: {_unable(cluster, name, node, lost) or layout.reason(name, node)}"
+            for node in group.nodes
+            if node not in lost
+        ]
+        if missing := [other for other in group.requires if not homes[other]]:
+            reasons = [f"it requires {', '.join(missing)}, which would not run"]
+        yield name, "; ".join(reasons) or "it may run on no other node"
 
 
 def voter_weaknesses(cluster: ClusterFile) -> list[str]:

@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 import msgspec
 
-from holdfast.config import addresses, claims, guests, machines, volume_check
+from holdfast.config import addresses, claims, guests, light_witness, machines, volume_check
 from holdfast.config.addresses import has_host, same
 from holdfast.config.model import (
     ClusterFile,
@@ -107,6 +107,7 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *_report_only(cluster),
         *policy_problems(cluster),
         *guests.problems(cluster),
+        *light_witness.problems(cluster),
         *web_problems(cluster.web, cluster.places()),
         *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]
@@ -119,7 +120,7 @@ def _report_only(cluster: ClusterFile) -> Iterator[Problem]:
     for index, name in enumerate(cluster.monitor.causes_to_report()):
         key = f"monitor.report_only[{index}]"
         if name not in list(Cause):
-            problem = f"`{name}` is not a cause in docs/causes.md"
+            problem = f"`{name}` is not a cause in `holdfast manual causes`"
             yield Problem(key=key, problem=problem, cure=did_you_mean(name, optional))
         elif name not in optional:
             yield Problem(
@@ -307,9 +308,10 @@ def _order(key: str, group: Group) -> Iterator[Problem]:
 
 
 def _checks(key: str, group: Group) -> Iterator[Problem]:
-    for name, resource in group.resources.items():
+    checked = {f"resources.{name}": resource for name, resource in group.resources.items()}
+    for name, resource in (checked | ({"follows": group.follows} if group.follows else {})).items():
         for index, check in enumerate(resource.checks):
-            where = f"{key}.resources.{name}.checks[{index}]"
+            where = f"{key}.{name}.checks[{index}]"
             match check:
                 case ProcessCheck() if not isinstance(resource, ProcessResource):
                     cure = "use a tcp, http or command check"

@@ -23,13 +23,16 @@ def plan(cluster: ClusterFile, place: str, state: str = "", blank: Collection[st
     votes = place in cluster.cluster.all_voters()
     devices = [device for one in cluster.nodes.values() for device in one.fence] if votes else []
     connect = [one for other in others for one in _bus_ports(cluster, other)]
+    light = place in cluster.witnesses and cluster.witnesses[place].runs_as  # it has copies
     return Plan(
         state=state,
         listen=[*_bus_ports(cluster, place), *_volume_ports(cluster, place)],
         connect=connect[:MOST_ENDPOINTS],
         watchdog=node.watchdog.device if node and node.watchdog else "",
         programs=sorted({device.agent for device in devices}),
-        files=sorted({device.secret_file for device in devices if device.secret_file}),
+        files=sorted(
+            {device.secret_file for device in devices if device.secret_file and not light}
+        ),
         monitor="" if place in blank else _monitor(cluster, place),
     )
 

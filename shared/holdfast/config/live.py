@@ -11,21 +11,21 @@ from collections.abc import Mapping
 import msgspec
 from msgspec import UNSET
 
+from holdfast.config.comparison import Key, same
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
 
-Key = tuple[str, ...]
-
 LIVE = ("groups", "notifications", "monitor", "web", "unprotected")
 """The sections that only `config apply` changes, never a place's own file."""
 _OF_CLUSTER, _OF_PLACE = ("name", "voters", "next_voters"), ("address", "addresses", "bus")
+_OF_WITNESS = (*_OF_PLACE, "runs_as", "rescue_port")
 _WAYS = {
-    "cluster.name": "a cluster keeps its name: set a new one up with docs/install.md",
+    "cluster.name": "a cluster keeps its name: set a new one up with `holdfast manual install`",
     "cluster": "use `holdfast voters set`",
     "nodes": "use `holdfast node add` or `holdfast node remove`",
     "witnesses": "use `holdfast witness add`, `replace` or `remove`",
-    "networks": "follow `Add a second network` in docs/networks.md",
+    "networks": "follow `Add a second network` in `holdfast manual networks`",
 }
 
 
@@ -36,7 +36,8 @@ def layout(cluster: ClusterFile) -> dict[Key, object]:
     for name, place in cluster.places().items():
         table = ("nodes" if name in cluster.nodes else "witnesses", name)
         found[table] = True
-        found |= {(*table, key): getattr(place, key) for key in _OF_PLACE}
+        keys = _OF_PLACE if name in cluster.nodes else _OF_WITNESS
+        found |= {(*table, key): getattr(place, key) for key in keys}
     return found
 
 
@@ -47,7 +48,7 @@ def settings(cluster: ClusterFile) -> dict[Key, object]:
     for name, node in cluster.nodes.items():
         found |= _fields(("nodes", name), node, but=_OF_PLACE)
     for name, witness in cluster.witnesses.items():
-        found |= _fields(("witnesses", name), witness, but=_OF_PLACE)
+        found |= _fields(("witnesses", name), witness, but=_OF_WITNESS)
     return found | {("volumes", name): volume for name, volume in cluster.volumes.items()}
 
 
@@ -58,7 +59,7 @@ def _fields(table: Key, section: msgspec.Struct, *, but: tuple[str, ...]) -> dic
 
 def differing(old: Mapping[Key, object], new: Mapping[Key, object]) -> list[Key]:
     """The keys whose values differ; a table that one side lacks is one key."""
-    keys = [key for key in dict.fromkeys([*old, *new]) if old.get(key) != new.get(key)]
+    keys = [key for key in dict.fromkeys([*old, *new]) if not same(old.get(key), new.get(key))]
     return [key for key in keys if key[:-1] not in keys]
 
 
@@ -77,7 +78,7 @@ def _problem(key: Key) -> Problem:
 
 def with_live(old: ClusterFile, new: ClusterFile) -> ClusterFile:
     """`new`; if its layout is another, `old` with the groups and volumes of `new`."""
-    if layout(old) == layout(new):
+    if not differing(layout(old), layout(new)):
         return new
     return msgspec.structs.replace(old, **{key: getattr(new, key) for key in (*LIVE, "volumes")})
 
@@ -95,7 +96,7 @@ def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, o
         found["cluster.group_port"] = cluster.cluster.group_port
         found[f"nodes.{place}.watchdog"] = node.watchdog
     elif service == "storage_replication" and node is not None:
-        found["nodes.*.distant"] = cluster.distant()
+        found["nodes.*.distant"] = sorted(cluster.distant())
         for name, volume in cluster.volumes.items():
             if isinstance(volume, ReplicatedVolume):
                 found[f"volumes.{name}"] = msgspec.structs.replace(
@@ -112,6 +113,7 @@ def needing_restart(started: Mapping[str, object], wanted: Mapping[str, object])
     """The keys of `read_at_start` for which a service must restart.
 
     A volume that is taken out needs none, except of DRBD: the service lets go of it by itself.
+    Neither does another order of its members, which `!=` ignores: only the console reads that.
     """
     return [
         key

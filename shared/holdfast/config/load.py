@@ -145,7 +145,7 @@ def understood(raw: bytes, name: str, *, verify_files: bool = False, new: bool =
         cluster = None if fitted.value is None else msgspec.convert(fitted.value, ClusterFile)
     except msgspec.ValidationError as error:
         if not found:
-            cure = "correct that key as docs/configuration.md says"
+            cure = "correct that key as `holdfast manual configuration` says"
             found = [Problem(key="", problem=str(error), cure=cure)]
     if cluster is not None:
         more = problems(cluster)

@@ -3,16 +3,26 @@
 A place without `machine` is a machine of its own, under its own name.
 """
 
+import re
 from collections.abc import Collection, Iterator
 
 from holdfast.config import hypervisor_agents
+from holdfast.config.addresses import same
 from holdfast.config.agent_table import Confirmation, why_no_proof
-from holdfast.config.model import ClusterFile, Node
+from holdfast.config.model import ClusterFile, FenceDevice, Node
 from holdfast.config.problem import Problem
 from holdfast.structs import replace
 
 PAUSED = "a watchdog stands still while its virtual machine is paused"
 ACCEPT = "set `never_paused = true` if nothing ever pauses, suspends or saves it"
+SHARED_POWER = (
+    "its fence devices lose power with it, and its groups then wait for a person",
+    "add switched outlets as a further level, or a watchdog",
+)
+_BOARDS = re.compile(
+    r"fence_(ipmilan(plus)?|redfish|idrac|drac5?|ilo(\d|_mp)?(_ssh)?|imm|amt(_ws)?|rsa|rsb|alom)"
+)
+"""Agents for a management board inside the host."""
 
 
 def machine_of(cluster: ClusterFile, place: str) -> str:
@@ -94,6 +104,31 @@ def without_proof(cluster: ClusterFile, node: str) -> str:
     if not reasons or not all(reasons):
         return ""
     return f"nothing could prove {node} off, since {reasons[0]}"
+
+
+def devices_share_power(cluster: ClusterFile, node: str) -> bool:
+    """Return whether all that could prove the node off would lose its power with the node."""
+    config = cluster.nodes[node]
+    if config.watchdog is not None and watchdog_proves(cluster, node):
+        return False
+    levels = [level for level in config.fence_levels() if not any(map(why_no_proof, level))]
+    inside = [any(_is_inside(config, device) for device in level) for level in levels]
+    return bool(inside) and all(inside)
+
+
+def _is_inside(node: Node, device: FenceDevice) -> bool:
+    at = device.options.get("ip") or device.options.get("ipaddr") or ""
+    on_host = same(at) in map(same, node.all_addresses())
+    return on_host or bool(_BOARDS.fullmatch(device.agent.rpartition("/")[2]))
+
+
+def power_risks(cluster: ClusterFile, node: str) -> Iterator[str]:
+    """Say why there would be no failover if the node's machine lost its power."""
+    # If some place names that machine, `status` already finds that its loss cannot be survived.
+    if machine_of(cluster, node) not in named(cluster) and (why := unprovable(cluster, node)):
+        yield why
+    elif devices_share_power(cluster, node):
+        yield f"node {node}: {': '.join(SHARED_POWER)}"
 
 
 def without_majority(cluster: ClusterFile, lost: list[str]) -> str:

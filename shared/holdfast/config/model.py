@@ -37,6 +37,9 @@ Load = Annotated[float, Meta(ge=0, le=1e12)]
 Others = Annotated[list[Name], Meta(max_length=63)]
 RehearsalPeriod = Annotated[float, Meta(ge=0, le=366 * 86_400, extra_json_schema=PERIOD)]
 LeftOut = Annotated[str, Meta(max_length=100)]
+ActiveCheck = (
+    TcpCheck | HttpCheck | CommandCheck | PostgresqlCheck | MysqlCheck | RedisCheck | HandshakeCheck
+)
 __all__ = [
     "Address",
     "Audit",
@@ -216,11 +219,23 @@ class Node(_Place, frozen=True, kw_only=True):
 class Witness(_Place, frozen=True, kw_only=True):
     """`[witnesses.<n>]`: a place with a vote and no workload."""
 
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    runs_as: Literal["container", "user"] | UnsetType = UNSET
+    rescue_port: Port | UnsetType = UNSET
+
 
 if TYPE_CHECKING:
     Resource = ResourceSection
 else:
     Resource = Union[registry.sections()]  # noqa: UP007 (the members are found, not written)
+
+
+class Followed(Section, frozen=True, kw_only=True):
+    """`[groups.<g>.follows]`: a service that runs on every node. The group goes where it works."""
+
+    unit: Annotated[str, Meta(min_length=1, max_length=255)] | None = None
+    process: Annotated[str, Meta(pattern=r"^[ -~]+$", max_length=15)] | None = None
+    checks: Annotated[list[ActiveCheck], Meta(max_length=8)] = []
 
 
 class Group(GroupPolicy, Section, frozen=True, kw_only=True):
@@ -233,6 +248,7 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     rehearse_every: RehearsalPeriod | UnsetType = UNSET
     rehearse_without: Annotated[list[LeftOut], Meta(max_length=32)] | UnsetType = UNSET
     client_ports: Annotated[list[Port], Meta(max_length=64)] | UnsetType = UNSET
+    follows: Followed | UnsetType = UNSET
 
     def migrates_live(self) -> bool:
         """Whether its guest keeps running in an orderly move."""
@@ -316,6 +332,15 @@ class ClusterFile(Section, frozen=True, kw_only=True):
     def places(self) -> dict[str, Node | Witness]:
         """Every place with a nats-server, hosts first, in the file's order."""
         return {**self.nodes, **self.witnesses}
+
+    def full_voters(self) -> list[str]:
+        """The voters other than light witnesses, which serve no web page."""
+        light = {name for name, witness in self.witnesses.items() if witness.runs_as}
+        return [name for name in self.cluster.voters if name not in light]
+
+    def own_rescue_port(self, place: str) -> int | None:
+        """The port at which a place tells of rescues, if that is not the usual one."""
+        return (self.witnesses[place].rescue_port or None) if place in self.witnesses else None
 
     def distant(self) -> list[str]:
         """The hosts at another site."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from holdfast.config import rehearsing
+from holdfast.config import following, rehearsing
 from holdfast.config.model import ClusterFile, Group
 from holdfast.config.ordering import find_cycle
 from holdfast.config.problem import Problem, did_you_mean
@@ -26,6 +26,7 @@ def policy_problems(cluster: ClusterFile) -> Iterator[Problem]:
         yield from _window(name, group)
         yield from _too_big(cluster, name, group)
         yield from rehearsing.problems(name, group)
+        yield from following.problems(cluster, name, group)
     for relation in ("requires", "together_with"):
         yield from _circles(cluster, relation)
 

@@ -30,6 +30,8 @@ class Need:
     """The group whose clients use the port. The source then stands in for them."""
     public: bool = True
     """If false, the service may listen there on loopback only."""
+    notice: bool = False
+    """The port is that for the notice of a rescue."""
 
     @property
     def purpose(self) -> str:
@@ -38,7 +40,7 @@ class Need:
             return f"the clients of group {self.group}"
         if self.volume:
             return f"volume {self.volume}"
-        return "the notice of a rescue" if self.port == RESCUE_PORT else "the bus"
+        return "the notice of a rescue" if self.notice else "the bus"
 
     def attempt(self) -> Attempt:
         """The knock that tries it."""
@@ -63,10 +65,14 @@ def needs(cluster: ClusterFile) -> list[Need]:
 
 def _of_places(cluster: ClusterFile) -> Iterator[Need]:
     for place, member in cluster.places().items():
-        for port in (member.bus.client_port, member.bus.route_port, RESCUE_PORT):
-            for source in cluster.cluster.all_voters() if port == RESCUE_PORT else cluster.places():
+        rescue_port = cluster.own_rescue_port(place) or RESCUE_PORT
+        for port in (member.bus.client_port, member.bus.route_port, rescue_port):
+            notice = port == rescue_port
+            for source in cluster.cluster.all_voters() if notice else cluster.places():
                 for address in member.all_addresses():
-                    yield Need(source=source, place=place, address=address, port=port)
+                    yield Need(
+                        source=source, place=place, address=address, port=port, notice=notice
+                    )
 
 
 def _of_volumes(cluster: ClusterFile) -> Iterator[Need]:

@@ -24,7 +24,7 @@ SHORTEST, SHORTEST_NAMED = 8, 4
 Key = tuple[str, ...]
 
 _FENCE_OPTIONS = {"ip", "ipaddr", "ipport", "lanplus", "plug", "port", "method"}
-_COMMANDS = {"command", "start", "stop", "probe", "grant", "on_role_change"}
+_COMMANDS = {"command", "start", "stop", "probe", "grant", "on_role_change", "routed_by"}
 _RESOURCE_KEYS = {
     *("after", "address", "interface", "host", "status", "user", "database", "umask", "name"),
     *("image", "volumes", "ports", "network", "capabilities", "security", "project", "volume"),
@@ -158,6 +158,8 @@ def _is_public(key: Key, value: str) -> bool:
         case ("groups", _, "resources", _, "limits", _):
             return True
         case ("groups", _, "resources", _, name) | ("groups", _, "resources", _, "checks", name):
+            return name in _RESOURCE_KEYS or value in _choices() or bool(_PATH.fullmatch(value))
+        case ("groups", _, "follows", "checks", name):
             return name in _RESOURCE_KEYS or value in _choices() or bool(_PATH.fullmatch(value))
         case ("notifications", "channels", _, _):
             return not is_secret(".".join(key))

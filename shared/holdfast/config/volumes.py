@@ -144,6 +144,11 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
         return low or min(default_min, high or default_min), high or max(default_max, low)
 
     @property
+    def asynchronous(self) -> bool:
+        """Whether a write is acknowledged before the other copies have it."""
+        return self.mode == "async"
+
+    @property
     def allowed_loss(self) -> str:
         """What a failover may lose without an operator, in words; "": nothing."""
         lag = self.max_lag
@@ -175,6 +180,11 @@ class DrbdVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="dr
     def minor(self) -> str:
         """DRBD's number of the device."""
         return self.device.removeprefix("/dev/drbd")
+
+    @property
+    def asynchronous(self) -> bool:
+        """Whether a write is acknowledged before the other copy has it on its disk."""
+        return self.protocol != "C"
 
     @property
     def allowed_loss(self) -> str:

@@ -45,6 +45,13 @@ def serving(web: Web | UnsetType, voters: Sequence[str]) -> list[str]:
     return list(voters[-2:] if web is UNSET or web.places is UNSET else web.places)
 
 
+def own_certificate(web: Web | UnsetType, voters: Sequence[str], place: str) -> list[str]:
+    """Return the files of `certificate` and `key`, if the place needs them for the page."""
+    if web is UNSET or web.listen == "loopback" or place not in serving(web, voters):
+        return []
+    return [file for file in (web.certificate, web.key) if file]
+
+
 def is_loopback(host: str) -> bool:
     """Whether a name or an address, without brackets, can only mean the machine that uses it."""
     try:
@@ -135,7 +142,8 @@ def _exposure(web: Web) -> Iterator[Problem]:
 
 MEANINGS: dict[str, dict[str, str]] = {
     "Web": {
-        "places": "the places that serve the page; default: the last two voters",
+        "places": "the places that serve the page; default: the last two voters that are no light "
+        "witnesses",
         "listen": "`address`: on the place's `address`; `all`: on every address of its machine. "
         "Both use TLS, and need `users`",
         "port": "places that would listen on the same address take the following ports, in the "

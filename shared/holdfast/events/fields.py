@@ -6,6 +6,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from holdfast.probes import ProbeName
+from holdfast.prose import prose
 
 MAX_MEMBERS = 5
 """Copies of one volume."""
@@ -55,7 +56,7 @@ WallTime = Annotated[
         extra_json_schema={"format": "date-time"},
     ),
 ]
-Reason = Annotated[str, Meta(max_length=1000, description="human-readable reason")]
+Reason = Annotated[str, prose(description="human-readable reason")]
 ObjectName = Annotated[
     str, Meta(max_length=300, description="what is at fault, e.g. a disk or a neighbour's cgroup")
 ]

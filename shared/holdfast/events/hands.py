@@ -17,6 +17,7 @@ from holdfast.events.fields import (
     Term,
 )
 from holdfast.events.registry import EventData, event
+from holdfast.prose import prose
 
 
 @event("lease_acquired")
@@ -167,7 +168,7 @@ class RecoveryStarted(EventData, frozen=True, kw_only=True):
     attempt: Annotated[int, Meta(ge=1)]
     attempts_allowed: Annotated[int, Meta(ge=1)]
     delay: Seconds
-    ended: Annotated[str, Meta(max_length=1000, description="how its process ended, if known")] = ""
+    ended: Annotated[str, prose(description="how its process ended, if known")] = ""
 
 
 @event("recovery_succeeded")

@@ -1,4 +1,4 @@
-"""The events that a write to the ownership bucket owes. They are stored beside its value (I14)."""
+"""The events that a write to a bucket owes. They are stored beside its value (I14)."""
 
 import msgspec
 
@@ -13,6 +13,13 @@ from holdfast.events.policies import (
     SwitchoverUnscheduled,
 )
 from holdfast.events.registry import event_type, event_types
+from holdfast.events.storage import (
+    VolumeCreated,
+    VolumeLossAccepted,
+    VolumeRestored,
+    VolumeRestoreStarted,
+    VolumeSetChanged,
+)
 from holdfast.events.system import ConfigurationApplied
 
 TYPES = frozenset(
@@ -20,7 +27,8 @@ TYPES = frozenset(
     for one in (
         OwnershipChanged, MoveCompleted, GroupHeld, MaintenanceBegan, MaintenanceEnded,
         QuarantineBegan, QuarantineEnded, SwitchoverScheduled, SwitchoverUnscheduled,
-        ConfigurationApplied,
+        ConfigurationApplied, VolumeCreated, VolumeSetChanged, VolumeLossAccepted,
+        VolumeRestoreStarted, VolumeRestored,
     )
 )  # fmt: skip
 

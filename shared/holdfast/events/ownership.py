@@ -3,7 +3,6 @@
 from enum import StrEnum
 from typing import Annotated
 
-import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import (
@@ -21,6 +20,7 @@ from holdfast.events.fields import (
     Term,
 )
 from holdfast.events.registry import EventData, event
+from holdfast.prose import Bounded
 
 
 class MoveKind(StrEnum):
@@ -38,7 +38,7 @@ PHASES = ("stopped", "fencing", "stopping", "starting", "active", "held")
 """Of an ownership record, in the order in which a failover goes through them."""
 
 
-class Alternative(msgspec.Struct, frozen=True, kw_only=True):
+class Alternative(Bounded, frozen=True, kw_only=True):
     """A choice that was considered and rejected."""
 
     choice: Annotated[str, Meta(max_length=200)]

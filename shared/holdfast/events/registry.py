@@ -6,9 +6,10 @@ from typing import TypeVar
 import msgspec
 
 from holdfast.events.envelope import Envelope, MalformedEvent
+from holdfast.prose import Bounded
 
 
-class EventData(msgspec.Struct, frozen=True, kw_only=True):
+class EventData(Bounded, frozen=True, kw_only=True):
     """Base of every event's data. Fields are only ever added, with defaults."""
 
 

@@ -28,6 +28,7 @@ GroupStanding = Literal[
     "unknown",
 ]
 Since = Annotated[WallTime, Meta(description="when this state began, by the sender's clock")]
+Removed = Annotated[bool, Meta(description="it has left the configuration: this is its last state")]
 
 
 @event("group_state")
@@ -52,6 +53,7 @@ class GroupState(EventData, frozen=True, kw_only=True):
         EventId | None, Meta(description="the incident that is open, as `holdfast why` takes it")
     ] = None
     command: Command = ""
+    removed: Removed = False
 
 
 @event("group_failed")
@@ -80,6 +82,7 @@ class NodeState(EventData, frozen=True, kw_only=True):
     state: Literal["alive", "suspected", "dead", "off"]
     since: Since
     reason: Reason = ""
+    removed: Removed = False
 
 
 @event("volume_state")
@@ -98,3 +101,4 @@ class VolumeState(EventData, frozen=True, kw_only=True):
     since: Since
     reason: Reason = ""
     blocked: Annotated[bool, Meta(description="it has been frozen for 10 s or more")] = False
+    removed: Removed = False

@@ -6,6 +6,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import Epoch, NodeName, Reason, Seconds, VolumeName
 from holdfast.events.registry import EventData, event
+from holdfast.prose import prose
 
 
 @event("volume_activated")
@@ -181,7 +182,7 @@ class VolumeRepaired(_Replicated, frozen=True, kw_only=True):
 
     member: NodeName
     ranges: Annotated[int, Meta(ge=0, description="ranges that differed")]
-    problem: Annotated[str, Meta(max_length=1000)] = ""
+    problem: Annotated[str, prose()] = ""
     """Why not; empty: it was."""
     source: Text = ""
     """The copy whose content was taken. Empty: the majority's; in earlier versions, `node`'s."""

@@ -4,6 +4,7 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.codes import SentCode
 from holdfast.events.fields import EventId, Name, Reason, ServiceName
 from holdfast.events.registry import EventData, event
 from holdfast.events.signatures import RequestProof
@@ -30,6 +31,7 @@ class ServiceStopped(EventData, frozen=True, kw_only=True):
     service: ServiceName
     place: Name
     reason: Reason
+    code: SentCode = UNSET
 
 
 @event("message_rejected")

@@ -32,6 +32,7 @@ class Parameter:
     deprecated: bool
     has_default: bool
     choices: tuple[str, ...] = ()
+    default: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +91,7 @@ def _parameter(element: ET.Element) -> Parameter:
         deprecated=_yes(element, "deprecated"),
         has_default=content is not None and content.get("default") is not None,
         choices=choices,
+        default="" if content is None else content.get("default", ""),
     )
 
 

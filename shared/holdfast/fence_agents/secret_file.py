@@ -4,6 +4,7 @@ Blanks around a value are not part of it, nor are quotes around it: between them
 a blank at the end, too. No message and no note ever holds a value.
 """
 
+import os
 import re
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,6 +13,12 @@ from holdfast.fence_agents.metadata import FenceError
 from holdfast.parsing.text import QUOTE_PAIRS, TextError, decoded, trimmed
 
 MAX_BYTES = 64 * 1024
+FOLDER = "HOLDFAST_FENCE_SECRETS"
+"""This variable names the folder in which a light witness has copies of all secret files."""
+_COPY = (
+    "in the folder of `holdfast init`, put a copy into the witness's folder, and run "
+    "`holdfast deploy`"
+)
 _CURE = "make it readable for the decider, mode 0600, with lines such as password=..."
 _LINE = re.compile(r"(?:export\s+)?([\w-]+)\s*[=:](.*)", re.DOTALL)
 _QUOTES = {'"': '"', "'": "'", **QUOTE_PAIRS}
@@ -27,12 +34,13 @@ class Secrets:
 
 def read(path: Path) -> Secrets:
     """The file's secrets. Raises FenceError."""
+    copies = os.environ.get(FOLDER)
     try:
-        with path.open("rb") as file:
+        with (Path(copies, path.name) if copies else path).open("rb") as file:
             raw = file.read(MAX_BYTES + 1)
     except OSError as error:
         problem = f"cannot read the secret file: {error.strerror}"
-        raise FenceError(problem, place=str(path), cure=_CURE) from error
+        raise FenceError(problem, place=str(path), cure=_COPY if copies else _CURE) from error
     if len(raw) > MAX_BYTES:
         raise FenceError(f"larger than {MAX_BYTES} bytes", place=str(path), cure=_CURE)
     try:

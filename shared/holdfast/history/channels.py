@@ -122,9 +122,9 @@ async def read(bus: Bus, channels: Iterable[str]) -> list[ChannelReport]:
 
 
 def report(channel: str, events: Iterable[Envelope]) -> ChannelReport:
-    """What these events, in any order, say of one channel. Pure."""
+    """Return what the events say of one channel. Those of one type are in the record's order."""
     made = ChannelReport(channel=channel, works=None)
-    for envelope in sorted(events, key=lambda one: one.time):
+    for envelope in events:
         try:
             data = decode_data(envelope)
         except HoldfastError:

@@ -8,6 +8,7 @@ from typing import Annotated, Protocol, Self, runtime_checkable
 
 from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.codes import Code
 from holdfast.kinds.base import Severable
 from holdfast.kinds.section import ResourceSection
 from holdfast.structs import replace
@@ -98,9 +99,9 @@ def with_command(files: str, unit: str, folders: Sequence[str]) -> str:
 
 def stays_behind(group: str, resource: str, data: str) -> str:
     """The sentence about data that does not follow its group."""
-    if data.startswith(OF_A_GUEST):
+    if Code.GUEST_STATE_STAYS.phrase.search(data):
         return f"{resource} of group {group}: {data}"
-    if data.startswith(OF_A_UNIT):
+    if Code.UNIT_DATA_STAYS.phrase.search(data):
         return f"{resource} of group {group} {data}"
     return (
         f"{resource} of group {group} keeps data in {data}, which a move would leave behind: put "

@@ -16,7 +16,8 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Literal, Protocol, runtime_checkable
+from enum import Enum
+from typing import Literal, Protocol, Self, runtime_checkable
 
 import msgspec
 
@@ -123,6 +124,8 @@ class Running:
     lives: Callable[[], Awaitable[bool]] | None = None
     resumed_at: float | None = None
     """Monotonic seconds at which the guest that a live migration brought was resumed."""
+    ended: Callable[[], Awaitable[str]] | None = None
+    """Returns why it has ended for good, or "". It is asked each second while the checks fail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,6 +254,37 @@ UNHEALTHY = "the health check of"
 """How a reason begins that is about what runs, but says of itself that it is not well."""
 PAUSED = "it is paused"
 """How a reason for DEGRADED begins while the resource's checks can tell nothing about it."""
+
+
+class PausedBy(Enum):
+    """Who has taken a resource down without an order of Holdfast's."""
+
+    ORDER = "a person or a program that restarts it"
+    PACKAGES = "the package manager"
+    ITSELF = "its own restart rule"
+    HOLD = "a person whose stop holds"
+    UNSEEN = "somebody who has stopped it before the watcher began"
+
+
+class Pause(str):
+    """A watcher's reason which says that others stop or start the resource on purpose.
+
+    It comes with DEGRADED while that goes on, and with OK if only the new start was seen. The
+    monitor excuses the resource for `lasts` seconds, and then takes its health to be `otherwise`.
+    """
+
+    __slots__ = ("by", "lasts", "otherwise")
+    by: PausedBy
+    lasts: float
+    otherwise: Health
+
+    def __new__(cls, text: str, by: PausedBy, lasts: float, otherwise: Health) -> Self:
+        """Return the text, with the codes beside it."""
+        pause = super().__new__(cls, text)
+        pause.by, pause.lasts, pause.otherwise = by, lasts, otherwise
+        return pause
+
+
 Report = Callable[[Health, str], None]
 """What is seen of a resource, and the reason, for people."""
 

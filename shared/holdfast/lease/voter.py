@@ -1,7 +1,9 @@
 """One vote. `answer` is the whole of a voter: state and request in, state and reply out."""
 
 import msgspec
+from msgspec import UNSET
 
+from holdfast.codes import Code, SentCode
 from holdfast.lease import extension
 from holdfast.lease.extension import Promises
 from holdfast.lease.quorum import LEADER_LEASE, covers, node_lease
@@ -89,7 +91,7 @@ def answer(state: VoterState, request: Renew | Claim | Release, now: float) -> A
     if stranger:
         return _refuse(state, request, stranger)
     if state.blank:
-        return _refuse(state, request, NO_MEMORY, 1.0)
+        return _refuse(state, request, NO_MEMORY, 1.0, code=Code.NO_MEMORY)
     if not isinstance(request, Release) and request.ttl > state.bound:
         return _refuse(
             state, request, f"ttl {request.ttl} s is longer than this voter's {state.bound} s"
@@ -276,6 +278,7 @@ def _refuse(
     reason: str,
     wait: float = 0.0,
     kept_for: str = "",
+    code: SentCode = UNSET,
 ) -> Answer:
     return Answer(
         state,
@@ -287,5 +290,6 @@ def _refuse(
             reason=reason,
             wait=wait,
             kept_for=kept_for,
+            code=code,
         ),
     )

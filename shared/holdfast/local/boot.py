@@ -1,12 +1,9 @@
 """The identity and the age of this boot."""
 
 import os
-from pathlib import Path
 
-from holdfast.clock import monotonic
+from holdfast.clock import kernel_boot, monotonic
 from holdfast.local import proctable
-
-_KERNEL_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def boot_id() -> str:
@@ -19,8 +16,7 @@ def boot_id() -> str:
     given = os.environ.get("HOLDFAST_BOOT_ID")
     if given:
         return given
-    kernel = _KERNEL_BOOT_ID.read_text(encoding="ascii").strip()
-    return f"{kernel}.{proctable.start_ticks(1)}"
+    return f"{kernel_boot()}.{proctable.start_ticks(1)}"
 
 
 def uptime() -> float | None:

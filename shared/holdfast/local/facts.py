@@ -36,6 +36,9 @@ from typing import Any
 GATHER_WITHIN, CONNECT_WITHIN, LIFETIME = 15.0, 5.0, 180
 """Seconds. A decider may reply to a request for 30 s."""
 SYNCS, SYNC_FOR = 9, 4.0
+TOO_SLOW_SYNC = 1.0
+"""Seconds. A takeover waits for several syncs in a row, and a write of the store for 3 s."""
+FASTER_DISK = "move it to a faster local disk, or take other load off this one"
 STATE, STORE = "/var/lib/holdfast", "/var/lib/holdfast-bus"
 KEYS_TAG = "keys:"
 """A nats-server has this tag, followed by the revision of the list of keys that it has loaded."""
@@ -103,8 +106,6 @@ class Security:
     selinux: str = ""
     apparmor: bool = False
     profiles: list[str] = field(default_factory=list)
-    qemu_rules: list[str] | None = None
-    """The paths in the local rules of libvirt's QEMU; None if AppArmor checks no socket."""
     denial: str = ""
     """The last one of a day that names Holdfast."""
 
@@ -123,14 +124,18 @@ class System:
     leftovers: bool = False
     absent: list[str] = field(default_factory=list)
     """The programs and files of the plan that are not here."""
-    former_python: str = ""
+    former_python: str | None = None
     """The Python of the installed services, if the distribution has gone on to a newer one."""
-    lvm_devices_section: str = ""
+    lvm_devices_section: str | None = None
 
 
 @dataclass(frozen=True)
 class Facts:
-    """A part is None if it did not finish in time. New fields need a default."""
+    """A part is None if it did not finish in time.
+
+    A new field, also of a part, has the default None. An older place gives that, and its check
+    then says `skip`.
+    """
 
     system: System | None = None
     disks: list[Disk] | None = None
@@ -147,7 +152,7 @@ def gather(plan: Plan, root: Path = Path("/"), within: float = GATHER_WITHIN) ->
     found: dict[str | int, Any] = {}
     work: dict[str | int, Callable[[], object]] = {
         "system": partial(system, plan, root),
-        "disks": lambda: [disk(one) for one in _folders(plan, root)],
+        "disks": lambda: [disk(one) for one in state_folders(plan, root)],
         "units": partial(units, root),
         "watchdog": partial(watchdog, plan.watchdog, root),
         "security": partial(security, root),
@@ -173,7 +178,7 @@ def system(plan: Plan, root: Path) -> System:
     """Versions, the kind of installation, and what an installation needs."""
     path = os.pathsep.join([os.path.dirname(sys.executable), os.getenv("PATH", ""), "/usr/sbin"])
     named = re.search(r'^PRETTY_NAME="?([^"\n]*)', _read(root / "etc/os-release"), re.MULTILINE)
-    installed = _installed(plan, root)
+    installed = installation(plan, root)
     return System(
         holdfast=_holdfast_version(),
         python=platform.python_version(),
@@ -233,15 +238,17 @@ def _installed_state(root: Path) -> str:
     return found[1].strip() if found else ""
 
 
-def _installed(plan: Plan, root: Path) -> str:
+def installation(plan: Plan, root: Path) -> str:
+    """Return how the plan's place is installed, as in `System.installed`."""
     if (state := _installed_state(root)) and Path(plan.state or state) == Path(state):
         return "systemd"
     return "compose" if not plan.state and _read(root / "etc/holdfast/compose.yaml") else ""
 
 
-def _folders(plan: Plan, root: Path) -> list[str]:
+def state_folders(plan: Plan, root: Path) -> list[str]:
+    """Return the folders in which the plan's place keeps its votes and records."""
     state = plan.state or _installed_state(root) or STATE
-    return [state, STORE] if _installed(plan, root) and os.path.isdir(STORE) else [state]
+    return [state, STORE] if installation(plan, root) and os.path.isdir(STORE) else [state]
 
 
 def disk(folder: str) -> Disk:
@@ -255,14 +262,20 @@ def disk(folder: str) -> Disk:
                 file.write(os.urandom(4096))
                 os.fsync(file.fileno())
                 times.append(time.monotonic() - began)
-            kind = _file_system(file.fileno())
-        return Disk(folder, kind, shutil.disk_usage(there).free, statistics.median(times))
+        free = shutil.disk_usage(there).free
+        return Disk(folder, file_system(str(there)), free, statistics.median(times))
     except OSError as error:
         return Disk(folder, error=error.strerror or str(error))
 
 
-def _file_system(descriptor: int) -> str:
+def file_system(folder: str) -> str:
+    """Return the kind of file system that holds a folder, or "" if that is not known."""
+    try:
+        descriptor = os.open(folder, os.O_PATH)
+    except OSError:
+        return ""
     mount = re.search(r"mnt_id:\s*(\d+)", _read(Path(f"/proc/self/fdinfo/{descriptor}")))
+    os.close(descriptor)
     pattern = rf"^{mount[1] if mount else 'none'} .* - (\S+)"
     found = re.search(pattern, _read(Path("/proc/self/mountinfo")), re.MULTILINE)
     return found[1] if found else ""
@@ -318,15 +331,10 @@ def security(root: Path) -> Security:
     apparmor = _read(root / "sys/module/apparmor/parameters/enabled").startswith("Y")
     loaded = _read(root / "sys/kernel/security/apparmor/profiles")
     enforced = re.findall(r"^(.*) \((?:enforce|kill)\)$", loaded, re.MULTILINE)
-    checks_sockets = any(root.glob("sys/kernel/security/apparmor/features/network*/af_unix"))
-    folder, qemu = root / "etc/apparmor.d", "abstractions/libvirt-qemu"
-    text = "\n".join(map(_read, [folder / "local" / qemu, *folder.glob(f"{qemu}.d/*")]))
-    rules = re.findall(r'^[^#/@\n]*([/@][^\s"]{1,200})"?\s+\w*w', text, re.MULTILINE)[:32]
     return Security(
         selinux=selinux,
         apparmor=apparmor,
         profiles=[one[:200] for one in enforced if _OURS.search(one)][:8],
-        qemu_rules=rules if checks_sockets and os.path.exists(folder / qemu) else None,
         denial=_denial(root) if selinux or apparmor else "",
     )
 
@@ -377,7 +385,7 @@ def _fits(link: socket.socket) -> bool:
 def listen(plan: Plan, held: contextlib.ExitStack) -> list[Endpoint]:
     """Holds the ports of a blank machine open, so that the others can try the firewall."""
     found = []
-    for one in [] if _installed(plan, Path("/")) else plan.listen:
+    for one in [] if installation(plan, Path("/")) else plan.listen:
         try:
             family, _, _, _, where = socket.getaddrinfo(one.address, one.port)[0]
             held.enter_context(socket.create_server(where, family=family))

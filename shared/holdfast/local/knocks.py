@@ -55,7 +55,7 @@ def knock(attempts: list[Attempt]) -> list[Attempt]:
     """Make the attempts, all at once, and return them with their outcomes."""
     outcomes: dict[Attempt, str] = {}
     with contextlib.ExitStack() as links, selectors.DefaultSelector() as waiting:
-        peers = {address: _look_up(address) for address in {each.address for each in attempts}}
+        peers = {address: look_up(address) for address in {each.address for each in attempts}}
         for attempt in attempts:
             if (peer := peers[attempt.address]) is None:
                 continue
@@ -78,7 +78,8 @@ def knock(attempts: list[Attempt]) -> list[Attempt]:
     return [replace(attempt, outcome=outcomes.get(attempt, "")) for attempt in attempts]
 
 
-def _look_up(address: str) -> tuple[socket.AddressFamily, str] | None:
+def look_up(address: str) -> tuple[socket.AddressFamily, str] | None:
+    """Return the family and the IP address of a host, or None if its name is not known."""
     with contextlib.suppress(OSError, UnicodeError):
         family, *_, where = socket.getaddrinfo(address, 0, type=socket.SOCK_STREAM)[0]
         return family, str(where[0])

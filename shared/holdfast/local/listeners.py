@@ -1,13 +1,19 @@
 """The ports on which processes listen."""
 
 import contextlib
+import os
 import socket
 from collections.abc import Iterable
 from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from holdfast.local import pidfds
+
 ANY = ("0.0.0.0", "::")
+_DESTINATION = ((socket.IPPROTO_IP, 8), (socket.IPPROTO_IP, 20))
+"""IP_PKTINFO and IP_RECVORIGDSTADDR, which Python 3.11 has no names for."""
+_DESTINATION_6 = ((socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO), (socket.IPPROTO_IPV6, 74))
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 
 
@@ -32,6 +38,42 @@ class Listener(NamedTuple):
     def serves(self, address: str) -> bool:
         """Whether clients reach the port at that address of the host."""
         return self.host in (*ANY, address)
+
+
+def blind_to_address(pids: Iterable[int]) -> set[int]:
+    """Return the UDP ports at which these processes cannot tell which address a client has asked.
+
+    Such a socket listens on every address, and does not ask the kernel for each datagram's
+    destination. Its answers come from the host's own address, so most clients drop them.
+    """
+    import psutil  # recovery also runs without the extra `host`
+
+    pids = list(pids)
+    served = [one for one in of_processes(pids) if one.protocol == "udp"]
+    hears = {one.port: list[bool]() for one in served if one.host in ANY}
+    for one in served:
+        if not one.loopback:  # a socket of its own for each address answers from that
+            hears.pop(one.port, None)
+    try:
+        for pid in pids:
+            with contextlib.suppress(psutil.NoSuchProcess, ProcessLookupError):
+                for link in psutil.Process(pid).net_connections("udp"):
+                    if link.laddr and link.laddr.ip in ANY and link.laddr.port in hears:
+                        hears[link.laddr.port].append(_hears_destination(pid, link.fd))
+    except (psutil.Error, OSError):
+        return set()  # the kernel does not let us see the sockets
+    return {port for port, sockets in hears.items() if sockets and not any(sockets)}
+
+
+def _hears_destination(pid: int, number: int) -> bool:
+    process = pidfds.of(pid)
+    try:
+        link = socket.socket(fileno=pidfds.descriptor(process, number))
+    finally:
+        os.close(process)
+    with link:
+        options = _DESTINATION + (_DESTINATION_6 if link.family == socket.AF_INET6 else ())
+        return any(link.getsockopt(level, option) for level, option in options)
 
 
 def of_processes(pids: Iterable[int]) -> list[Listener]:

@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
-from holdfast.local import cgroup, fanotify, image, mounts, proctable, written
+from holdfast.local import cgroup, compared, fanotify, image, mounts, proctable, written
 from holdfast.local.cgroup import Cgroup
-from holdfast.local.fanotify import ADD, FILESYSTEM, OPEN, Event
+from holdfast.local.fanotify import ADD, CLOSE_NOWRITE, FILESYSTEM, Event
 from holdfast.local.file_trees import is_below
 from holdfast.local.threads import in_thread
 
@@ -23,6 +23,7 @@ SHARE, BURST = 0.005, 1.0
 MOST_FOLDERS, FILES_PER_FOLDER, MOST_READ, MOST_REMEMBERED = 512, 4, 512, 4096
 MOST_MARKED, MOST_PARENTS = 2000, 16
 _WRITES = fanotify.CLOSE_WRITE | fanotify.CREATE | fanotify.MOVED_TO
+_READS = CLOSE_NOWRITE | fanotify.EXECUTE
 Writes = dict[str, list[str]]
 """By folder, the files that were written last. Each write makes a new list."""
 
@@ -36,7 +37,9 @@ class Watch:
     starting: bool = False
     """Reads are observed on all disks, instead of only in /etc."""
     read: set[str] = field(default_factory=set)
-    """Files that may be configuration."""
+    """Files that the nodes should have alike."""
+    read_back: set[str] = field(default_factory=set)
+    """Files that were read although they are named like logs. If it writes one, that is data."""
     missed: bool = False
     """Events were lost."""
     _written: Writes = field(default_factory=dict)
@@ -49,8 +52,11 @@ class Watch:
     def note(self, path: str, *, wrote: bool) -> None:
         """Keep one use of a file. Of each folder, only the last writes are kept."""
         if not wrote:
-            if len(self.read) < MOST_READ and written.is_configuration(path):
+            room = MOST_READ if compared.is_setting(path) else MOST_READ // 2
+            if len(self.read) < room and compared.is_compared(path):
                 self.read.add(path)
+            elif len(self.read_back) < MOST_READ and written.is_own_log(path):
+                self.read_back.add(path)
         elif written.nature_of(path, lambda: b"\0") != "cache":
             with self._lock:
                 folder = os.path.dirname(path)
@@ -77,12 +83,12 @@ class Watch:
     def take_data(self) -> set[str]:
         """The files with data that were written since the last call. May wait for a disk."""
         self.forget(writes := self.writes())
-        return data_among(writes)
+        return self.data_among(writes)
 
-
-def data_among(writes: Writes) -> set[str]:
-    """The written files that hold data. May wait for a disk."""
-    return {path for paths in writes.values() for path in paths if written.is_data(path)}
+    def data_among(self, writes: Writes) -> set[str]:
+        """Return the written files that hold data. May wait for a disk."""
+        files = (path for paths in writes.values() for path in paths)
+        return {path for path in files if path in self.read_back or written.is_data(path)}
 
 
 class Observer:
@@ -130,14 +136,14 @@ class Observer:
                     # An exec names a short-lived process before its writes, while it still runs.
                     fanotify.mark(self._queue, ADD | FILESYSTEM, _WRITES | fanotify.EXECUTE, point)
                     action = ADD if starting else fanotify.REMOVE
-                    fanotify.mark(self._queue, action | FILESYSTEM, OPEN, point)
+                    fanotify.mark(self._queue, action | FILESYSTEM, CLOSE_NOWRITE, point)
                     found.setdefault(os.statvfs(point).f_fsid, []).append(disk)
             except OSError as error:
                 self.problem = f"fanotify on {disk.point}: {error.strerror}"
         self._disks = found
         for folder in islice(_folders_of_etc(root, skip), MOST_MARKED):
             with contextlib.suppress(OSError):
-                fanotify.mark(self._queue, ADD, OPEN | fanotify.ON_CHILD, folder)
+                fanotify.mark(self._queue, ADD, CLOSE_NOWRITE | fanotify.ON_CHILD, folder)
 
     def _run(self, queue: int) -> None:
         credit, then, used = BURST, time.monotonic(), time.thread_time()
@@ -166,8 +172,10 @@ class Observer:
                     one.missed = True
             elif (watch := self._owners.get(event.pid)) and (folder := self._folder(event)):
                 path = os.path.join(folder, os.fsdecode(event.name))
-                if not is_below(path, watch.skip):
-                    watch.note(path, wrote=bool(event.mask & _WRITES))
+                # The kernel merges the events of one file.
+                for kind in () if is_below(path, watch.skip) else (_READS, _WRITES):
+                    if event.mask & kind:
+                        watch.note(path, wrote=kind == _WRITES)
 
     def _folder(self, event: Event) -> str:
         key, known = (event.disk, event.folder), self._folders
@@ -203,7 +211,7 @@ def _folders_of_etc(root: str, skip: Sequence[str]) -> Iterator[str]:
         inner[:] = [
             name
             for name in inner
-            if f"{path}/{name}" not in skip and written.is_configuration(f"{path}/{name}")
+            if f"{path}/{name}" not in skip and compared.is_compared(f"{path}/{name}")
         ]
         yield from (f"{folder}/{name}" for name in inner)
 

@@ -56,6 +56,8 @@ _SETTINGS = re.compile(
     r"/etc/.+|/(opt|srv|usr/local|var/www|var/lib)/(?!holdfast|.*(node_modules|-packages|vendor)/)"
     r"(.*\.(conf|cnf|cfg|ini|toml|ya?ml|properties|env)|(.*/)?(etc/|[\w-]*(config|settings)\.).+)"
 )
+_PASSING = re.compile(r"\d{8}|\.(pid|lock|sock|err|log)\b")
+"""Unique names, as in a Maildir, hold the host's name without depending on it."""
 LONGEST_SETTING = 120
 COMPILED = (".db", ".cdb", ".lmdb")
 """The endings of tables that each host makes from a source file, with other bytes."""
@@ -97,6 +99,11 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     tail = read_tail()
     text = b"\0" not in tail or _TEXT_WITH_HOLES.fullmatch(tail)
     return "log" if text and (tail or mounts.within(path, LOGS)) else "data"
+
+
+def is_own_log(path: str) -> bool:
+    """Return whether a file is named like a log, other than the host's records of logins. Pure."""
+    return nature_of(path, lambda: b"\n") == "log" and not _LOGINS.fullmatch(path)
 
 
 def is_data(path: str) -> bool:
@@ -143,6 +150,12 @@ def folder_of(file: str, apart: Sequence[str] = ()) -> str:
 def is_left_over(path: str) -> bool:
     """Whether an editor, a package manager or a move of data has left the file. Pure."""
     return bool(_LEFT_OVER.fullmatch(path)) or of_holdfast(path)
+
+
+def is_named_after(host: str, name: str) -> bool:
+    """Return whether the name of a file or folder holds that of the host as a word. Pure."""
+    word = rf"(?i)(?<![a-z0-9.]){re.escape(host.partition('.')[0])}(?![a-z0-9])"
+    return bool(re.search(word, name)) and not _PASSING.search(re.sub(word, "", name))
 
 
 def is_configuration(path: str) -> bool:
@@ -274,7 +287,20 @@ def _written(link: Path, inside: str, theirs: list[Mount], ours: list[Mount]) ->
         return None
     path = _on_host(inside, about, theirs, ours)
     # The link ends with its process, and a file that cannot be read counts as data.
-    return Written(path or inside, nature_of_file(inside, path or str(link)), inside)
+    nature = nature_of_file(inside, path or str(link))
+    # Some logging libraries open their `.log` for reading too, and never read it.
+    read_back = nature == "log" and ".log" not in os.path.basename(inside) and _rewrites(link)
+    read_back &= is_own_log(inside)
+    return Written(path or inside, "data" if read_back else nature, inside)
+
+
+def _rewrites(link: Path) -> bool:
+    """Return whether a descriptor is open to read and rewrite its file. A log is only added to."""
+    with contextlib.suppress(OSError):
+        about = (link.parents[1] / "fdinfo" / link.name).read_text("ascii", "replace")
+        if flags := re.search(r"(?m)^flags:\s*(\d+)", about):
+            return int(flags[1], 8) & (os.O_ACCMODE | os.O_APPEND) == os.O_RDWR
+    return False
 
 
 def nature_of_file(path: str, file: str) -> Nature:

@@ -8,11 +8,12 @@ never sent: on nats-server 2.15 one mismatch makes a replicated stream unwritabl
 The last event of each batch is published with the producer's signature, which covers the chain up
 to there. So `emit` never signs, and a producer with nothing to say has nothing to sign.
 
-An event that a stored record owes may be in the spools of two deciders. The one that comes second
+An event that a stored record owes may be in the spools of two services. The one that comes second
 takes it out of its chain.
 """
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable
 from pathlib import Path
@@ -36,11 +37,10 @@ from holdfast.events import (
 from holdfast.events.chain import head_after
 from holdfast.events.owed import TYPES as OWED_TYPES
 from holdfast.keys.heads import signed_event
-from holdfast.outbox.lookup import hash_at, published
+from holdfast.outbox.lookup import Forbidden, hash_at, published
 from holdfast.outbox.spool import Spool, SpoolFull
 from holdfast.outbox.spool_reader import decode_line, open_spool, withdraw_first
 from holdfast.telemetry.spans import traceparent
-from holdfast.timing import wall_seconds
 
 ACK_TIMEOUT = 5.0
 OVERDUE = 60.0
@@ -74,7 +74,8 @@ class Outbox:
         self._empty = asyncio.Event()
         self._full_logged = False
         self._read: tuple[Path, int] = (folder, 0)
-        self._inherited = self._spool.head.sequence
+        self._overdue_at: dict[str, float] = {}
+        """By id, the monotonic time for each owed event in the spool that this process emitted."""
         self.note_owed: Callable[[str, bool], None] = lambda _event, _published: None
         """Is told the id of each owed event when it is spooled, and when it is published."""
         self._note_depth()
@@ -105,6 +106,7 @@ class Outbox:
             )
         self._append(envelope, raw)
         if envelope.type in OWED_TYPES:
+            self._overdue_at.setdefault(envelope.id, clock.monotonic() + OVERDUE)
             self.note_owed(envelope.id, False)
         self._empty.clear()
         self._work.set()
@@ -181,7 +183,7 @@ class Outbox:
         return raw.split(b"\n")[:-1]
 
     async def _publish(self, envelope: Envelope, raw: bytes) -> bool:
-        """False: another decider has published the event."""
+        """False: another service has published the event."""
         attempt = 0
         while True:
             await self._bus.ready.wait()
@@ -202,13 +204,15 @@ class Outbox:
         return await jetstream.store(self._bus, subject, raw, headers=headers, timeout=ACK_TIMEOUT)
 
     async def _store_owed(self, envelope: Envelope, raw: bytes) -> bool:
-        inherited = int(envelope.sequence) <= self._inherited
         stored = None
-        if inherited or wall_seconds(envelope.time, clock.wall_time()) > OVERDUE:
-            stored = (await published(self._bus, [envelope])).get(envelope.id)
+        if clock.monotonic() > self._overdue_at.get(envelope.id, 0.0):
+            with contextlib.suppress(Forbidden):  # an event twice is better than none at all
+                stored = (await published(self._bus, [envelope])).get(envelope.id)
         if stored is None:
             sequence, known = await self._store(envelope, raw)
-            stored = await hash_at(self._bus, sequence, envelope) if known else None
+            with contextlib.suppress(Forbidden):
+                stored = await hash_at(self._bus, sequence, envelope) if known else None
+        self._overdue_at.pop(envelope.id, None)
         self.note_owed(envelope.id, True)
         return stored in (None, envelope.hash)
 

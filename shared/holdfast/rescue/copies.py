@@ -2,7 +2,9 @@
 
 import contextlib
 from collections.abc import Mapping
+from datetime import datetime
 from pathlib import Path
+from typing import Annotated
 
 import msgspec
 
@@ -11,6 +13,15 @@ from holdfast.rescue import files
 
 LAST_KNOWN = "last_known.json"
 FILES = ("superblock", "instance", LAST_KNOWN)
+
+
+class Unshared(msgspec.Struct, frozen=True, kw_only=True):
+    """The writes that a copy has and another member lacks. What is not known is None."""
+
+    since: datetime | None = None
+    until: datetime | None = None
+    size: Annotated[int, msgspec.Meta(ge=0, le=1 << 62)] | None = None
+    """The bytes that clients have written, counted every few seconds."""
 
 
 class LastKnown(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,6 +33,8 @@ class LastKnown(msgspec.Struct, frozen=True, kw_only=True):
     complete_at: dict[str, str] = {}
     """By member at another site than the primary: up to when it has every write."""
     unusable: str = ""
+    unshared: dict[str, Unshared] | None = None
+    """By member that lacks them. Earlier versions do not record this."""
 
 
 class Copy(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +62,12 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True):
         if self.resyncing and not self.fallback:
             return "its resync is not complete, and there is no undo log to go back with"
         return self.known.unusable
+
+    def lacked_by(self, member: str) -> Unshared | None:
+        """The writes that only this copy has, compared with that of `member`."""
+        if self.known.unshared is None:
+            return Unshared() if self.primary == self.member else None
+        return self.known.unshared.get(member)
 
 
 def parse(found: Mapping[str, str]) -> Copy | None:

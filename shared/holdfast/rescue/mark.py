@@ -5,8 +5,10 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.errors import HoldfastError
+from holdfast.keys import operators
 from holdfast.rescue import files
-from holdfast.rescue.notices import Notice
+from holdfast.rescue.notices import SIGNER, Notice
 from holdfast.volumes import VolumeRecord
 
 MARK, PROGRESS = "rescue.json", "recovery/rescued.json"
@@ -65,11 +67,28 @@ class Rebuilt(msgspec.Struct, frozen=True, kw_only=True):
     """The first records of the replicated volumes."""
     owners: dict[str, str] = {}
     """By group, the host that has its data. It starts there, even if that host is distant."""
+    lagging: list[str] = []
+    """The volumes whose other copies have nothing that the chosen one lacks."""
+    absent: dict[str, str] = {}
+    """By voter that had no machine, the unusable key that the register got for its decider."""
 
 
 def rebuilt(secrets: Path) -> Rebuilt:
     """Empty for a cluster that was never rebuilt. Raises HoldfastError."""
     return files.load(secrets / REBUILT, Rebuilt) or Rebuilt()
+
+
+def never_joined(secrets: Path) -> list[str]:
+    """The voters that a rebuild has left out, and that have had no keys since.
+
+    They have never voted, and keep no stream. A file that cannot be read names no such voter.
+    """
+    try:
+        absent = rebuilt(secrets).absent
+        register = operators.read_register(secrets) if absent else {}
+    except HoldfastError:
+        return []
+    return [name for name, key in absent.items() if register.get(f"{SIGNER}@{name}") == key]
 
 
 def epoch_above(known: Iterable[int]) -> int:

@@ -7,7 +7,7 @@ the survivor's decider had in the old cluster, so it counts there and nowhere el
 import asyncio
 import logging
 import socket
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import msgspec
@@ -62,25 +62,29 @@ def counts(notice: Notice, cluster: str, register: dict[str, str]) -> bool:
     return ours and fits(_text(notice), key=notice.key, signature=notice.signature)
 
 
-async def serve(addresses: list[str], notices: list[Notice]) -> None:
-    """Send the notices to whoever connects, until cancelled. Nothing is read."""
+async def serve(
+    addresses: list[str],
+    notices: list[Notice],
+    more: Callable[[], bytes] = bytes,
+    port: int | None = None,
+) -> None:
+    """Send a line with the notices and then `more` to whoever connects, until cancelled."""
     line = msgspec.json.encode(notices[-MOST_NOTICES:]) + b"\n"
+    port = port or RESCUE_PORT
 
     def tell(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        writer.write(line)
+        writer.write(line + more())
         writer.close()
 
     async def listen(address: str) -> None:
         logged = False
         while True:
             try:
-                async with await asyncio.start_server(tell, address, RESCUE_PORT) as server:
+                async with await asyncio.start_server(tell, address, port) as server:
                     await server.serve_forever()
             except OSError as error:  # at a boot the address may come later
                 if not logged:
-                    _log.error(
-                        "old machines cannot ask at %s port %d: %s", address, RESCUE_PORT, error
-                    )
+                    _log.error("old machines cannot ask at %s port %d: %s", address, port, error)
                 logged = True
             await asyncio.sleep(LISTEN_AGAIN)
 
@@ -94,8 +98,12 @@ async def ask(
 
     `patience`: the seconds for a place that has accepted the connection, and so has notices.
     """
-    addresses = {one for name in places for one in cluster.places()[name].all_addresses()}
-    replies = await asyncio.gather(*(_fetch(address, patience) for address in addresses))
+    ends = {
+        (address, cluster.own_rescue_port(name))
+        for name in places
+        for address in cluster.places()[name].all_addresses()
+    }
+    replies = await asyncio.gather(*(_fetch(address, port, patience) for address, port in ends))
     found = [one for reply in replies for one in reply]
     try:
         register = operators.read_register(secrets) if found else {}
@@ -105,16 +113,25 @@ async def ask(
     return [one for one in found if counts(one, cluster.cluster.name, register)]
 
 
-async def _fetch(address: str, patience: float) -> list[Notice]:
+async def _fetch(address: str, port: int | None, patience: float) -> list[Notice]:
+    try:
+        line = await read_line(address, patience, port=port)
+        return msgspec.json.decode(line, type=list[Notice])[:MOST_NOTICES]
+    except (ValueError, RecursionError):
+        return []
+
+
+async def read_line(address: str, patience: float, skip: int = 0, port: int | None = None) -> bytes:
+    """The line that the place at this address sends after `skip` others; empty if there is none."""
+
     def read() -> bytes:
         # The kernel's time-outs, unlike the event loop's, do not take a stall here for silence.
-        with socket.create_connection((address, RESCUE_PORT), ASK_WITHIN) as link:
+        with socket.create_connection((address, port or RESCUE_PORT), ASK_WITHIN) as link:
             link.settimeout(patience)
             with link.makefile("rb") as reply:
-                return reply.readline(1 << 19)
+                return [reply.readline(1 << 19) for _ in range(skip + 1)][-1]
 
     try:
-        line = await asyncio.wait_for(asyncio.wrap_future(in_thread(read)), ASK_WITHIN + patience)
-        return msgspec.json.decode(line, type=list[Notice])[:MOST_NOTICES]
-    except (OSError, ValueError, RecursionError):
-        return []
+        return await asyncio.wait_for(asyncio.wrap_future(in_thread(read)), ASK_WITHIN + patience)
+    except OSError:
+        return b""

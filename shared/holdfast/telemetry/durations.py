@@ -1,7 +1,8 @@
 """The histogram of moves, and an exporter that has its series start at 0 like the counters.
 
 The SDK sends a histogram's series only after its first value, and a backend that computes rates
-misses that value: the duration of each leader's first failover.
+misses that value: the duration of each leader's first failover. The SDK also never forgets a
+series, so the exporter leaves out those of removed groups.
 """
 
 from dataclasses import replace
@@ -18,7 +19,7 @@ from opentelemetry.sdk.metrics.export import (
     Sum,
 )
 
-from holdfast.telemetry.metrics import OUTCOME
+from holdfast.telemetry.metrics import GROUP, OUTCOME
 
 FAILOVERS = "holdfast.failover.duration"
 FAILOVERS_MEANING = "from the last sign of life to the first answer"
@@ -29,13 +30,31 @@ FAILOVER_BUCKETS = (0.1, 0.25, 0.5, 1, 1.5, 2, 3, 4, 5, 7.5, 10, 15, 20, 30, 60,
 class ExporterFromZero(OTLPMetricExporter):
     """Adds an empty duration for each series of completed moves that has no duration yet."""
 
+    removed: frozenset[str] = frozenset()
+    """The groups whose series are left out."""
+
     def export(self, metrics_data: MetricsData, *args: Any, **kwargs: Any) -> MetricExportResult:
         """Called by the SDK's thread."""
         resources = [
-            replace(one, scope_metrics=[_completed(scope) for scope in one.scope_metrics])
+            replace(
+                one, scope_metrics=[_completed(self._present(scope)) for scope in one.scope_metrics]
+            )
             for one in metrics_data.resource_metrics
         ]
         return super().export(MetricsData(resources), *args, **kwargs)
+
+    def _present(self, scope: ScopeMetrics) -> ScopeMetrics:
+        metrics = []
+        for metric in scope.metrics:
+            data: Any = metric.data
+            points = [
+                point
+                for point in data.data_points
+                if (point.attributes or {}).get(GROUP) not in self.removed
+            ]
+            if points:
+                metrics.append(replace(metric, data=replace(data, data_points=points)))
+        return replace(scope, metrics=metrics)
 
 
 def _completed(scope: ScopeMetrics) -> ScopeMetrics:

@@ -82,7 +82,13 @@ class Telemetry:
         }
         self._traces = _tracer_provider(to.traces, Resource.create(sender | {NODE: place}))
         # Collectors copy a resource's attributes over those of a data point, so NODE is none here.
-        self._metrics = _meter_provider(to.metrics, Resource.create(sender))
+        self._exporter = None
+        if to.metrics:
+            timeout = _timeout("METRICS", EXPORT_TIMEOUT)
+            self._exporter = ExporterFromZero(endpoint=to.metrics, timeout=timeout)
+        self._metrics = _meter_provider(self._exporter, Resource.create(sender))
+        self._groups: frozenset[str] = frozenset()
+        """Every group that a configuration has had since this service started."""
         self._tracer = self._traces.get_tracer("holdfast")
         self._meter = self._metrics.get_meter("holdfast")
         self._failovers = self._meter.create_histogram(
@@ -97,6 +103,9 @@ class Telemetry:
 
     def configure(self, cluster: ClusterFile) -> None:
         """Take over a configuration: the counters of its groups and nodes start at 0."""
+        self._groups = self._groups.union(cluster.groups)
+        if self._exporter is not None:
+            self._exporter.removed = self._groups.difference(cluster.groups)
         self._spans.volumes = {
             resource.volume: name
             for name, group in cluster.groups.items()
@@ -201,12 +210,12 @@ def _tracer_provider(endpoint: str | None, resource: Resource) -> TracerProvider
     return provider
 
 
-def _meter_provider(endpoint: str | None, resource: Resource) -> MeterProvider:
+def _meter_provider(exporter: ExporterFromZero | None, resource: Resource) -> MeterProvider:
     readers = []
-    if endpoint:
+    if exporter is not None:
         readers.append(
             PeriodicExportingMetricReader(
-                ExporterFromZero(endpoint=endpoint, timeout=_timeout("METRICS", EXPORT_TIMEOUT)),
+                exporter,
                 export_interval_millis=_unless_set(METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"),
                 export_timeout_millis=_unless_set(
                     EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"

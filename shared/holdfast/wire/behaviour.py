@@ -3,6 +3,8 @@
 A standby cannot ask the owner. So the leader does when the standby's pulse shows a rehearsal.
 """
 
+from datetime import datetime
+
 import msgspec
 
 from holdfast.events.fields import BootId, GroupName, Name
@@ -25,6 +27,16 @@ class Opening(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return " and ".join(parts) or "nothing"
 
 
+class Certificate(msgspec.Struct, frozen=True, kw_only=True):
+    """What a rehearsal compares of a server's certificate."""
+
+    ends: datetime
+    names: list[str] = []
+    """The host names for which an authority has signed it; none if it is self-signed."""
+    of_the_host: bool = False
+    """It is made out to the node alone, so each node has its own."""
+
+
 class Served(msgspec.Struct, frozen=True, kw_only=True):
     """One port."""
 
@@ -33,6 +45,7 @@ class Served(msgspec.Struct, frozen=True, kw_only=True):
     public: bool
     """Whether the port is open at the group's address."""
     opening: Opening = Opening()
+    certificate: Certificate | None = None
 
 
 class Behaviour(msgspec.Struct, frozen=True, kw_only=True):

@@ -87,7 +87,8 @@ def may_change(subject: str, kind: type[msgspec.Struct]) -> bool:
 def changes(subject: str, request: msgspec.Struct) -> bool:
     """Whether this request needs a signature."""
     if isinstance(request, PlaceRequest):
-        return request != PlaceRequest(place=request.place, check=request.check)
+        question = PlaceRequest(place=request.place, check=request.check, bundle=request.bundle)
+        return request != question
     return may_change(subject, type(request))
 
 
@@ -113,6 +114,8 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
             return f"maintenance {request.action}", _maintenance(request)
         case ClearRequest():
             return "clear", {"scope": request.scope, "name": request.name}
+        case PlaceRequest() if request.install:
+            return "install bundle", {"place": request.place, "digest": request.install}
         case PlaceRequest():
             return "restart", {"place": request.place, "services": ",".join(request.restart)}
         case ChannelTestRequest():
@@ -157,6 +160,7 @@ def _maintenance(request: MaintenanceRequest) -> dict[str, str]:
     if request.action == "on":
         given |= {"for": f"{request.seconds:.0f} s"} if request.seconds else {}
         given |= {"network": "yes"} if request.network else {}
+        given |= {"main_site": "yes"} if request.main_site else {}
         given |= {"reason": request.reason}
         given |= {"drain": "yes"} if request.drain else {}
     return given

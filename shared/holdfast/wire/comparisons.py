@@ -4,13 +4,13 @@ A password can be guessed from the digest of its file, so these messages are nei
 logged. They are sent only to a recovery whose report has `GroupReport.differs`.
 """
 
-import re
 import shlex
 from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
+from holdfast.codes import Code
 from holdfast.events.fields import BootId, GroupName, Name, Reason
 from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.message import Message
@@ -22,6 +22,8 @@ OF_DOMAIN, ELEMENT = " of the domain ", "<"
 READ = "the file "
 """How the name of a file begins that is compared only because a service was seen to read it."""
 MOST_READ = 48
+MOST_FILES, LONGEST_PATH = 32, 200
+"""Of the differing files that are named for one standby."""
 MOST_ACCEPTED = 1500
 SETTINGS_BYTES = 40_000
 """With MOST_ACCEPTED, a `Described` fits into one message."""
@@ -31,11 +33,11 @@ Accepted = Annotated[list[Annotated[str, Meta(max_length=8)]], Meta(max_length=M
 
 def cure_of(group: str, differs: str) -> str:
     """What to do about a standby that differs."""
-    guest = re.search(rf"{OF_DOMAIN}(.+?)(?: \(|,| and \d+ more$|$)", differs)
+    guest = Code.DOMAIN_DIFFERS.phrase.search(differs)
     alike = (
-        f"run `holdfast protect {shlex.quote(guest[1])}` on the owner"
+        f"run `holdfast protect {shlex.quote(guest['guest'])}` on the owner"
         if guest
-        else "make them alike"
+        else f"make them alike, which `holdfast group sync {group}` does for files"
     )
     return f"{alike}, or accept that with `holdfast group clear {group}`"
 
@@ -58,6 +60,8 @@ class Settings(msgspec.Struct, frozen=True):
 
     named: dict[str, Setting]
     complete: bool = True
+    anywhere: bool = False
+    """The node also describes certificates, and the files that are read outside /etc (1.1.0)."""
 
 
 class Describe(Message, frozen=True, kw_only=True, tag="describe"):

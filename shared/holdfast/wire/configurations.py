@@ -13,6 +13,10 @@ from holdfast.wire.message import Change, Message
 
 MAX_PACKED = 36 * 1024
 """Bytes of a compressed cluster file; some 300 KiB of text."""
+MOST_SEALED = 44 * 1024
+"""Bytes of a bundle that travels to a light witness."""
+INSTALLED = "installed.json"
+"""The file of `Installed`, in the state folder of a light witness."""
 SLOTS = 16
 """Configurations that the cluster remembers: each takes the place of the one so many before."""
 
@@ -100,6 +104,22 @@ class Loaded(msgspec.Struct, frozen=True, kw_only=True):
     """No service manager supervises it, as in a container: its children may end with it."""
 
 
+class Installed(msgspec.Struct, frozen=True, kw_only=True):
+    """What a light witness runs with. `stamp` and `keys` are digests of its layout and keys."""
+
+    identity: str
+    version: Annotated[str, Meta(pattern=r"^[0-9A-Za-z.+]{1,40}\Z")]
+    """It becomes part of a command that a person types."""
+    stamp: str
+    keys: str
+    voter_lists: Annotated[list[list[Name]], Meta(min_length=1, max_length=2)]
+    certificates: dict[str, str]
+    ready: bool
+    """Its nats-server has caught up with the others."""
+    now: float = 0.0
+    """Its wall time, in seconds since 1970."""
+
+
 class PlaceRequest(Change, frozen=True, kw_only=True, tag="place"):
     """What the services of one place have loaded; its decider replies, leading or not."""
 
@@ -109,7 +129,11 @@ class PlaceRequest(Change, frozen=True, kw_only=True, tag="place"):
     restart: Annotated[list[Name], Meta(max_length=16)] = []
     """Services to restart, if the configuration in use needs that."""
     operator: Annotated[str, Meta(max_length=100)] = ""
-    """Who asks for `restart`."""
+    """Who asks for `restart` or `install`."""
+    bundle: Annotated[bytes, Meta(max_length=MOST_SEALED)] = b""
+    """A sealed bundle, which a light witness keeps in memory for `install`."""
+    install: Annotated[str, Meta(max_length=64)] = ""
+    """The SHA-256 of the sealed bundle that a light witness is to take."""
 
 
 class PlaceReply(Message, frozen=True, kw_only=True, tag="place_reply"):
@@ -117,3 +141,4 @@ class PlaceReply(Message, frozen=True, kw_only=True, tag="place_reply"):
 
     services: dict[str, Loaded]
     problems: list[str] = []
+    installed: Installed | None = None

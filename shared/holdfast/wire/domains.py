@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import BootId, GroupName, Reason
+from holdfast.prose import Bounded
 from holdfast.wire.message import Change, Message
 
 LONGEST_DEFINITION = 45_000
@@ -36,7 +37,7 @@ class NeedsRequest(Message, frozen=True, kw_only=True, tag="needs_request"):
     boot: BootId
 
 
-class GuestFit(msgspec.Struct, frozen=True, kw_only=True):
+class GuestFit(Bounded, frozen=True, kw_only=True):
     """How a node meets a guest's needs. Each sentence has its cure."""
 
     lacks: list[Reason] = []

@@ -13,6 +13,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import GroupName, Name, NodeName, Reason
 from holdfast.local.volume_image.image import Manifest
+from holdfast.prose import Bounded
 from holdfast.wire.message import Change, Message
 from holdfast.wire.views import View
 from holdfast.wire.volumes import Count, Text
@@ -33,7 +34,7 @@ class SnapshotsRequest(Message, frozen=True, kw_only=True, tag="snapshots"):
     """The name of one of that group's snapshots, whose manifest is wanted."""
 
 
-class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
+class Snapshot(Bounded, frozen=True, kw_only=True):
     """A snapshot that is kept, is being made, or has just failed."""
 
     node: NodeName
@@ -113,7 +114,7 @@ class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
 # --- on EXPORT_SOCKET: a line of JSON each, in this order --------------------------------------
 
 
-class BeginExport(msgspec.Struct, frozen=True, kw_only=True):
+class BeginExport(Bounded, frozen=True, kw_only=True):
     """Open views of a group's volumes. They are closed with the connection."""
 
     name: Text

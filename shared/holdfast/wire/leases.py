@@ -5,12 +5,15 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.codes import SentCode
 from holdfast.events.fields import BootId, EventId, Name, NodeName, Reason, Term
 from holdfast.wire.message import Message
 
 LONGEST_WORK = 4 * 3600.0
 """Seconds: the longest that an announced work on the network may last."""
-LONGEST_PROMISE = 1.1 * LONGEST_WORK
+LONGEST_SITE_WORK = 7 * 86_400.0
+"""Seconds: the same for work at the main site, during which only distant hosts keep a lease."""
+LONGEST_PROMISE = 1.1 * LONGEST_SITE_WORK
 """What is asked of voters for it: their clocks may be faster than the holder's."""
 MAX_FALSE_OFFS = 256
 Electorate = Annotated[
@@ -146,6 +149,9 @@ class Vote(Message, frozen=True, kw_only=True, tag="vote"):
     """Of a refusal: the boot that was promised the lease until work on the network is over."""
     hears: dict[str, str] | UnsetType = UNSET
     """For the leader: the nodes that have just renewed their leases here, with their boots."""
+    probes: Annotated[list[Name], Meta(max_length=16)] | UnsetType = UNSET
+    """For the leader: the voter's own probes whose problems `reason` describes."""
+    code: SentCode = UNSET
 
 
 class FalseOff(msgspec.Struct, frozen=True, kw_only=True):
@@ -178,6 +184,10 @@ class Terms(Message, frozen=True, kw_only=True, tag="terms"):
     settled: bool = False
     reaches: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
     """The voters that answered this one at its last check."""
+    wall: float | UnsetType = UNSET
+    """The voter's wall time, in seconds since 1970."""
+    operators: int | UnsetType = UNSET
+    """The serial number of the voter's list of operators, once it has read one."""
     filed: Electorate = ""
     """What its cluster file names. This and the rest is for `lease.changing`."""
     step: Annotated[int, Meta(ge=0)] = 0

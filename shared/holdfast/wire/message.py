@@ -2,13 +2,13 @@
 
 from typing import Annotated, Literal
 
-import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.signatures import RequestProof
+from holdfast.prose import Bounded
 
 
-class Message(msgspec.Struct, frozen=True, kw_only=True):
+class Message(Bounded, frozen=True, kw_only=True):
     """`wire` is the version of the messages, refused when it is not ours."""
 
     wire: Literal[1] = 1

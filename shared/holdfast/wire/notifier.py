@@ -2,10 +2,10 @@
 
 from typing import Annotated, Literal
 
-import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Command, EventId, GroupName, Name, Reason, WallTime
+from holdfast.prose import Bounded
 from holdfast.wire.message import Change, Message
 
 LONGEST_ACKNOWLEDGEMENT = 31 * 86_400
@@ -32,7 +32,7 @@ class ChannelTestRequest(Change, frozen=True, kw_only=True, tag="channel_test"):
     channel: Name
 
 
-class Acknowledgement(msgspec.Struct, frozen=True, kw_only=True):
+class Acknowledgement(Bounded, frozen=True, kw_only=True):
     """Who works on a trouble, and until when nobody is reminded of it."""
 
     operator: Operator

@@ -6,10 +6,10 @@ node: the keys of a cluster allow no shorter way.
 
 from typing import Annotated
 
-import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Health, Layer, NodeName, ObjectName, Reason
+from holdfast.prose import Bounded
 from holdfast.wire.message import Message
 
 MAX_OBSERVED = 512
@@ -17,7 +17,7 @@ MONITOR_WITHIN = 2.0
 """Seconds in which a monitor answers. Each step before it waits a second longer."""
 
 
-class Observed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Observed(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     """The latest result of one probe on one entity."""
 
     entity: Annotated[str, Meta(max_length=300)]

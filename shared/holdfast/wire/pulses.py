@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from holdfast.codes import SentCode
 from holdfast.events.fields import (
     BootId,
     Epoch,
@@ -19,13 +20,14 @@ from holdfast.events.fields import (
     Reason,
     Term,
 )
+from holdfast.prose import Bounded, prose
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Transfer
 from holdfast.wire.rehearsals import Standing
 from holdfast.wire.volumes import VolumePulse
 
 
-class SignalSummary(msgspec.Struct, frozen=True, kw_only=True):
+class SignalSummary(Bounded, frozen=True, kw_only=True):
     """A signal that is not ok, with the event that reported it: control never waits for a log."""
 
     entity: Annotated[str, Meta(max_length=300)]
@@ -41,6 +43,7 @@ class SignalSummary(msgspec.Struct, frozen=True, kw_only=True):
     object: ObjectName = ""
     slow: bool = False
     """A check exceeded its deadline: the resource may be slow rather than broken."""
+    code: SentCode = msgspec.UNSET
 
 
 Machine = Annotated[
@@ -83,19 +86,32 @@ class Diagnosed(msgspec.Struct, frozen=True, kw_only=True):
     incident: EventId
 
 
-LEASE_PASSED = "the lease ran out while the recovery service was away"
-"""The reason of a group that recovery stops right after its own restart."""
-FAILED_REHEARSAL = "its last rehearsal failed"
-"""How a `GroupReport.obstacle` begins that is nothing else."""
+class Instance(Bounded, frozen=True, kw_only=True, omit_defaults=True):
+    """A node's own instance of the service that a group follows."""
+
+    state: Health
+    """`unknown` before its first result, and `degraded` if a check cannot tell."""
+    reason: Annotated[str, prose(200)] = ""
+    since: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")] = 0.0
+    event: EventId | None = None
+    """The signal that has reported a `failed` or `degraded` state."""
+    incident: EventId | None = None
+
+    @property
+    def problem(self) -> str:
+        """Why the instance is not known to work; empty if it is."""
+        what = "has failed" if self.state is Health.FAILED else "is not known to work"
+        return "" if self.state is Health.OK else f"its instance {what}: {self.reason}"
 
 
-class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class GroupReport(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     """What recovery reports of one group: the known `state`, never the expected one."""
 
     group: GroupName
     epoch: Epoch
     state: Literal["stopped", "starting", "active", "stopping", "recovering", "failed", "unknown"]
     reason: Reason = ""
+    code: SentCode = msgspec.UNSET
     event: EventId | None = None
     incident: EventId | None = None
     left: Annotated[list[Name], Meta(max_length=64)] = []
@@ -109,6 +125,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """Something of the stopped group runs there without an order; `obstacle` says what."""
     local_data: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
     """By resource, the data that would stay on the node."""
+    jobs: Reason = ""
+    """On the owner: the timers and cron jobs of the group's units that do not follow the group."""
     differs: Reason | msgspec.UnsetType | None = msgspec.UNSET
     """How the node has come to differ from the owner, as the leader told it. None: it waits for a
     comparison. Unset: it has nothing to compare, or is of an earlier version."""
@@ -132,13 +150,26 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The live migration for which the node may hold a paused guest. The group is `stopped`."""
     transfer: Transfer | msgspec.UnsetType = msgspec.UNSET
     """Of the source of a live migration, while it sends."""
+    instance: Instance | msgspec.UnsetType = msgspec.UNSET
+    """Unset unless the group has `follows`."""
+
+    @property
+    def instance_failure(self) -> str:
+        """Why the node's instance of the followed service has failed; empty if it has not."""
+        failed = self.instance and self.instance.state is Health.FAILED
+        return self.instance.problem if self.instance and failed else ""
+
+    @property
+    def unserved(self) -> str:
+        """The same, but only where the group is active."""
+        return self.instance_failure if self.state == "active" else ""
 
     def outdated_by(self, epoch: int) -> bool:
         """Whether the group runs on the node, in whole or in part, from before that epoch."""
         return self.epoch < epoch and self.state in ("starting", "active", "recovering", "failed")
 
 
-class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):
+class WatchdogReport(Bounded, frozen=True, kw_only=True):
     """The watchdog of a node that has one. While it is armed, the node cannot outlive its lease."""
 
     armed: bool

@@ -5,13 +5,12 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from holdfast.codes import SentCode
 from holdfast.events.fields import BootId, EventId, GroupName, Reason, Seconds
 from holdfast.events.rehearsals import Outcome, StepName
 from holdfast.wire.message import Change, Message
 
 LONGEST_COMMAND = 2000
-NO_CHECK = "a request to the service: the group has no such check"
-"""In `Result.untried`."""
 
 
 class Ran(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,6 +38,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     cure: str = ""
     untried: list[str] = []
     """What was left out, such as the real network."""
+    code: SentCode = msgspec.UNSET
+    """What `untried` says."""
     detail: str = ""
     """The error of the kind or the check, which may quote a program."""
     log: list[str] = []

@@ -5,9 +5,11 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from holdfast.codes import Code, SentCode
 from holdfast.events.fields import Command, Epoch, EventId, GroupName, Name, NodeName, Reason, Term
 from holdfast.events.policies import Scope
 from holdfast.ownership import MigrationEnd
+from holdfast.prose import Bounded
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Transfer
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
@@ -17,15 +19,7 @@ MAX_SNAPSHOT_BYTES = 47 * 1024
 """Of a snapshot, which base64 makes a third longer."""
 
 
-_ALREADY_SO = (
-    " is not in maintenance",
-    " has no failures to clear",
-    " is proven off already",
-    " is scheduled",
-)
-
-
-class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
+class NodeStatus(Bounded, frozen=True, kw_only=True):
     """One node as the leader sees it."""
 
     node: NodeName
@@ -84,6 +78,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By resource, the data that a move would leave behind."""
     differing: dict[Name, str] = {}
     """By standby, how its setup has come to differ from the owner's."""
+    jobs: str = ""
+    """The timers and cron jobs on the owner that belong to the group, and do not follow it."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
     failed_starts: dict[Name, str] = {}
@@ -111,7 +107,7 @@ class PathStatus(msgspec.Struct, frozen=True, kw_only=True):
     lost: list[Name]
 
 
-class MarkStatus(msgspec.Struct, frozen=True, kw_only=True):
+class MarkStatus(Bounded, frozen=True, kw_only=True):
     """A maintenance or a quarantine in force. `left`: seconds until it ends by itself."""
 
     kind: Literal["maintenance", "quarantine"]
@@ -125,10 +121,12 @@ class MarkStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Of a node: groups are kept off it, and what runs there still is seen to as ever."""
     network: bool = False
     """The network is worked on: leases last until it is over."""
+    hosts: list[NodeName] = []
+    """Of work at the main site: the distant hosts, whose leases alone last."""
     command: Command = ""
 
 
-class ScheduledStatus(msgspec.Struct, frozen=True, kw_only=True):
+class ScheduledStatus(Bounded, frozen=True, kw_only=True):
     """A switchover that waits for its time. `obstacle`: why it would not begin if that were now."""
 
     group: GroupName
@@ -141,15 +139,17 @@ class ScheduledStatus(msgspec.Struct, frozen=True, kw_only=True):
     offline: bool = False
 
 
-class LossStatus(msgspec.Struct, frozen=True, kw_only=True):
+class LossStatus(Bounded, frozen=True, kw_only=True):
     """A node whose loss could not be borne (N+1), and which groups would have no place."""
 
     node: NodeName
     reason: Reason
     command: Command = ""
+    way_back: Command = ""
+    """For a distant node, the switchover that ends this."""
 
 
-class RehearsalStatus(msgspec.Struct, frozen=True, kw_only=True):
+class RehearsalStatus(Bounded, frozen=True, kw_only=True):
     """A standby's last rehearsal of a group, and its schedule."""
 
     group: GroupName
@@ -167,6 +167,10 @@ class RehearsalStatus(msgspec.Struct, frozen=True, kw_only=True):
     every: float = 0.0
     overdue: Reason = ""
 
+    def quoted_in(self, text: str) -> bool:
+        """Return whether the rehearsal has failed, and the text repeats why."""
+        return self.outcome == "failed" and self.reason in text
+
 
 class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     """The cluster as its leader sees it."""
@@ -177,8 +181,13 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     nodes: list[NodeStatus]
     groups: list[GroupStatus]
     silent_voters: list[Name] = []
+    voters_silent_for: dict[Name, float] = {}
+    """Seconds since the last vote of each voter that is not missed yet; empty in a brief status."""
     notices: dict[Name, Reason] = {}
     """What is wrong at a witness, by its name."""
+    notice_probes: dict[Name, list[Name]] = {}
+    """By place, the probes whose problems its notice describes."""
+    notice_codes: dict[Name, str] = {}
     paths: list[PathStatus] = []
     """Of every network and node; empty if there is only one network."""
     marks: list[MarkStatus] = []
@@ -195,6 +204,11 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     unreported_copies: dict[Name, list[str]] = {}
     """By live node, the volumes of which neither that node nor a primary reports its copy."""
 
+    def notice_says(self, place: str, code: Code) -> bool:
+        """Return whether the place has a notice that says this."""
+        sent = self.notice_codes.get(place, msgspec.UNSET)
+        return code.applies(sent, self.notices.get(place, ""))
+
 
 class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):
     """What speaks against the nodes of each group that do not own it.
@@ -210,7 +224,7 @@ class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):
     nodes: list[NodeName]
 
 
-class Tried(msgspec.Struct, frozen=True, kw_only=True):
+class Tried(Bounded, frozen=True, kw_only=True):
     """Whether one node could run a group."""
 
     node: NodeName
@@ -221,6 +235,11 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     versions: dict[Name, Reason] = {}
     differs: Reason | None = ""
     """How its setup has come to differ from the owner's; None if they could not be compared."""
+    files: list[str] = []
+    own_files: list[str] = []
+    """The files that `differs` is about; of the latter, the node once had an accepted version."""
+    kept_files: list[str] = []
+    """The files in which the nodes differ as was accepted."""
     not_live: Reason | None = None
     """Why the guest could not migrate live from or to the node; None: the group has no such guest.
     """
@@ -253,8 +272,9 @@ class Refused(Message, frozen=True, kw_only=True, tag="refused"):
     reason: Reason
     transient: bool = False
     """The obstacle passes by itself within seconds, so the request may be repeated."""
+    code: SentCode = msgspec.UNSET
 
     @property
     def needless(self) -> bool:
-        """Whether all is as the request asks. Released deciders say so only in these words."""
-        return self.reason.endswith(_ALREADY_SO)
+        """Whether all is as the request asks."""
+        return Code.NEEDLESS.applies(self.code, self.reason)

@@ -21,7 +21,8 @@ class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     standbys: bool = False
     """Asks for the `StandbysReply` instead, in the same way."""
     brief: bool = False
-    """Leaves out `unbearable` and `rehearsals`, which cost most to compute."""
+    """Leaves out `unbearable` and `rehearsals`, which cost most to compute, and
+    `voters_silent_for`, so that a command about groups does not wait for a dead voter."""
 
 
 class LeadRequest(Change, frozen=True, kw_only=True, tag="lead"):
@@ -77,6 +78,8 @@ class MaintenanceRequest(Change, frozen=True, kw_only=True, tag="maintenance"):
     reason: Reason = ""
     network: bool = False
     """Work on the network, which all of it may be without: of the cluster alone."""
+    main_site: bool | UnsetType = UNSET
+    """With `network`: the main site is switched off, and only distant hosts keep their leases."""
 
 
 class ClearRequest(Change, frozen=True, kw_only=True, tag="clear"):

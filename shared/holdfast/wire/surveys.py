@@ -3,7 +3,7 @@
 Unlike a cluster file a proposal is not signed, so a node executes nothing that it names.
 """
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
@@ -15,12 +15,21 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
+from holdfast.prose import Bounded
 from holdfast.sections import Port
 from holdfast.wire.domains import GuestFit, GuestNeeds
 from holdfast.wire.message import Message
 
 MOST = 64
 """Ports, and paths, of one service."""
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    """A port at which clients are to reach a service."""
+
+    address: Annotated[str, Meta(max_length=255)]
+    port: Port
+    protocol: Literal["tcp", "udp"]
 
 
 class Proposal(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +53,8 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     """The paths for which it must be known where they lead."""
     guest: GuestNeeds | None = None
     """Of a `vm`. `moving` then also has the image files that would be copied onto volumes."""
+    reach: Annotated[list[Endpoint], Meta(max_length=MOST)] = []
+    """If there are any, the node only tries these, as a client would."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -60,7 +71,7 @@ class Survey(Message, frozen=True, kw_only=True, tag="survey"):
     boot: BootId
 
 
-class Details(msgspec.Struct, frozen=True, kw_only=True):
+class Details(Bounded, frozen=True, kw_only=True):
     """How the service is set up on one node."""
 
     settings: dict[str, str] = {}
@@ -104,6 +115,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """By entry of `[unprotected]`, why it is not released there; None from an earlier version."""
     guest: GuestFit | None = None
     """If the proposal has `guest`."""
+    answers_from: list[str] = []
+    """For each of the proposal's `reach`, the address that has answered; empty if none has."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

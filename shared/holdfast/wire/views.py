@@ -7,10 +7,10 @@ version does not reply. Sizes in bytes, times in seconds.
 
 from typing import Annotated
 
-import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Epoch, Name, Reason, VolumeName
+from holdfast.prose import Bounded
 from holdfast.wire.message import Change, Message
 from holdfast.wire.volumes import Count, Text
 
@@ -49,7 +49,7 @@ class ViewsRequest(Message, frozen=True, kw_only=True, tag="views"):
 ViewRequest = OpenViews | CloseViews | ViewsRequest
 
 
-class View(msgspec.Struct, frozen=True, kw_only=True):
+class View(Bounded, frozen=True, kw_only=True):
     """One volume's view. `holdfast.local.nbd_client` reads it."""
 
     volume: VolumeName

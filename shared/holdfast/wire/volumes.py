@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from holdfast.codes import SentCode
 from holdfast.events.fields import (
     MAX_MEMBERS,
     BootId,
@@ -19,9 +20,10 @@ from holdfast.events.fields import (
     Reason,
     VolumeName,
 )
+from holdfast.prose import Bounded, prose
 from holdfast.wire.message import Change, Message
 
-Text = Annotated[str, Meta(max_length=200)]
+Text = Annotated[str, prose(200)]
 Count = Annotated[int, Meta(ge=0)]
 
 # --- in the pulse of storage_replication -----------------------------------------------------
@@ -36,7 +38,7 @@ class Comparing(msgspec.Struct, frozen=True, kw_only=True):
     """Seconds left; None: nobody knows yet."""
 
 
-class MemberPulse(msgspec.Struct, frozen=True, kw_only=True):
+class MemberPulse(Bounded, frozen=True, kw_only=True):
     """Another member as the primary sees it."""
 
     node: NodeName
@@ -80,7 +82,7 @@ class RestorePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Only from that node, and only while it works on the restore."""
 
 
-class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
+class VolumePulse(Bounded, frozen=True, kw_only=True):
     """One volume as a member's storage service sees it. A hint: the record decides at promotion."""
 
     volume: VolumeName
@@ -271,3 +273,4 @@ class VolumeAnswer(Message, frozen=True, kw_only=True, tag="volume_answer"):
     ok: bool
     text: Reason = ""
     incident: EventId | None = None
+    code: SentCode = msgspec.UNSET

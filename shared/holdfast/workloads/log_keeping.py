@@ -1,15 +1,12 @@
 """Starts the log keeper, which outlives this service, while somebody writes to a log."""
 
-import contextlib
 import logging
 import subprocess
-import sys
 import threading
 from pathlib import Path
 
-from holdfast.local import cgroup
 from holdfast.local.state_folder import locked
-from holdfast.workloads import log_keeper
+from holdfast.workloads import log_keeper, outliving
 
 _log = logging.getLogger("holdfast.recovery")
 _one_at_a_time = threading.Lock()
@@ -25,21 +22,7 @@ def ensure(logs: Path) -> None:
             return
         try:
             if any(map(log_keeper.written, log_keeper.logs_in(logs))):
-                _started[logs] = _start(logs)
+                keeper = ["-I", "-S", log_keeper.__file__, str(logs)]
+                _started[logs] = outliving.start(keeper, folder=logs, name="keeper", environment={})
         except OSError as error:
             _log.error("%s: the size of the logs there is not limited: %s", logs, error)
-
-
-def _start(logs: Path) -> "subprocess.Popen[bytes]":
-    started = subprocess.Popen(
-        [sys.executable, "-I", "-S", log_keeper.__file__, str(logs)],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        cwd="/",
-        env={},
-        process_group=0,
-    )
-    with contextlib.suppress(OSError):  # else it is in that of this service
-        cgroup.of(str(logs.absolute()), "keeper").enter(started.pid)
-    return started

@@ -14,7 +14,7 @@ from tests.benchmarks.failover.interruption import INTERRUPTED, interruptible
 from tests.benchmarks.failover.plot import plot
 from tests.benchmarks.failover.pool import measure_all, worker
 from tests.benchmarks.failover.report import page
-from tests.benchmarks.failover.results import Measurement, Result
+from tests.benchmarks.failover.results import Measurement, Result, parted
 from tests.benchmarks.machine import facts
 from tests.support.lab import unusable
 
@@ -34,10 +34,11 @@ def main() -> int:
     if unknown := set(names) - set(CONTESTANTS):
         parser.error(f"there is no {', '.join(sorted(unknown))}: {', '.join(CONTESTANTS)}")
     earlier = None
-    if options.resume:
-        if not (options.out / DATA).exists():
-            parser.error(f"there is no {options.out / DATA} to resume")
+    if (options.out / DATA).exists():
         earlier = msgspec.json.decode((options.out / DATA).read_bytes(), type=Measurement)
+    if options.resume:
+        if earlier is None:
+            parser.error(f"there is no {options.out / DATA} to resume")
         names = [one.name for one in earlier.results if one.failure and one.name in names]
     if options.runs < 1 or options.at_once < 1:
         parser.error("at least one run, and one cluster at once")
@@ -48,8 +49,11 @@ def main() -> int:
     except asyncio.CancelledError:
         _say("interrupted; nothing is left of it, and nothing was written")
         return INTERRUPTED
-    if earlier is not None:
+    failed = any(one.failure for one in measurement.results)
+    if earlier is not None and options.resume:
         measurement = earlier.completed(measurement)
+    else:
+        measurement = parted(measurement, earlier)
     options.out.mkdir(parents=True, exist_ok=True)
     (options.out / DATA).write_bytes(
         msgspec.json.format(msgspec.json.encode(measurement), indent=1) + b"\n"
@@ -57,7 +61,7 @@ def main() -> int:
     (options.out / PAGE).write_text(page(measurement))
     (options.out / PLOT).write_text(plot(measurement))
     _say(f"written to {options.out}: {PAGE}, {PLOT}, {DATA}")
-    return 1 if any(one.failure for one in measurement.results) else 0
+    return 1 if failed else 0
 
 
 def _all(names: list[str], runs: int, at_once: int) -> Measurement:

@@ -105,6 +105,8 @@ class OnNodes:
 
     faults: Sequence[str] = (HOST, APPLICATION)
     turns = 1
+    program = SERVICE
+    """An argument by which the process of the service is found."""
 
     def __init__(
         self, lab: Lab, folder: Path, *, names: Sequence[str] = NODES, slow: bool = False
@@ -139,7 +141,7 @@ class OnNodes:
 
     async def kill_application(self, host: str) -> None:
         """The process that answers, not one that only starts or stops it."""
-        (pid,) = self.nodes[host].processes(SERVICE)
+        (pid,) = self.nodes[host].processes(self.program)
         ended = pidfds.of(pid)
         try:
             pidfds.send_signal(ended, signal.SIGKILL)

@@ -7,6 +7,7 @@ from tests.benchmarks.failover.results import (
     APPLICATION,
     HOST,
     PHASES,
+    WITH_HAPROXY,
     Measurement,
     Result,
     Summary,
@@ -79,6 +80,13 @@ _SHARED = """\
   defaults. Of the others, {at_once} clusters share the machine, each in a network of its own. So a
   node of another cluster may boot during an outage, and lengthen it.
 """
+_HAPROXY = """\
+HAProxy runs on both hosts and answers by itself, and the observer asks the address that moves. Each
+contestant has the machine to itself. Holdfast [follows](../follow.md) the `process` and an `http`
+check, because these nodes have no systemd. Its *decide* includes the removal of the address, and
+its *start* the 0.35 s in which it asks whether another machine has the address. keepalived runs
+`pgrep` once a second. Its `vrrp_track_process` would notice a kill sooner, but was not measured.
+"""
 
 
 def page(measurement: Measurement) -> str:
@@ -86,7 +94,15 @@ def page(measurement: Measurement) -> str:
     parts = [_INTRODUCTION, _facts(measurement)]
     parts += [_section(fault, measurement.results) for fault in HEADINGS]
     parts += [_failures(measurement.results), _METHOD + _sharing(measurement.at_once)]
+    parts += _with_haproxy(measurement.haproxy) if measurement.haproxy else []
     return "\n".join(part for part in parts if part)
+
+
+def _with_haproxy(measurement: Measurement) -> list[str]:
+    results = measurement.results
+    tables = [f"#{_section(fault, results, 'keepalived')}" for fault in HEADINGS]
+    heading = "## An address that follows HAProxy"
+    return [f"{heading}\n{_HAPROXY}", _facts(measurement), *tables, _failures(results)]
 
 
 def _facts(measurement: Measurement) -> str:
@@ -103,12 +119,11 @@ def _facts(measurement: Measurement) -> str:
     return f"Taken {measurement.taken}.\n{repeated}Machine: {machine}.\nMeasured: {measured}.\n"
 
 
-def _section(fault: str, results: Sequence[Result]) -> str:
+def _section(fault: str, results: Sequence[Result], peer: str = "Pacemaker") -> str:
     summaries = {one.name: summary(one.of(fault)) for one in results}
     lines = [
         f"## {HEADINGS[fault]}",
-        f"| | runs | median | 95th percentile | least to most | {' | '.join(PHASES)} "
-        "| × Pacemaker |",
+        f"| | runs | median | 95th percentile | least to most | {' | '.join(PHASES)} | × {peer} |",
         "|---|---|---|---|---|" + "---|" * len(PHASES) + "---|",
     ]
     lines += [
@@ -124,6 +139,8 @@ def _peer_of(name: str) -> str:
     """Whom a contestant is compared with; empty: nobody."""
     if name == WITHOUT_PEER:
         return ""
+    if name in WITH_HAPROXY:
+        return WITH_HAPROXY[1]
     return PEER + SLOW if name.endswith(SLOW) else PEER
 
 

@@ -7,6 +7,7 @@ from statistics import median
 import msgspec
 
 HOST, APPLICATION = "host", "application"
+WITH_HAPROXY = ("holdfast-haproxy", "keepalived-haproxy")
 PHASES = ("detect", "decide", "fence", "start")
 
 
@@ -65,6 +66,7 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
 
     `at_once`: how many clusters shared the machine.
     `repeated`: by name, when a contestant that had failed was measured again.
+    `haproxy`: the contestants with HAProxy, which can be measured apart from the others.
     """
 
     taken: str
@@ -72,6 +74,7 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     results: list[Result]
     at_once: int = 1
     repeated: dict[str, str] = {}
+    haproxy: "Measurement | None" = None
 
     def completed(self, again: "Measurement") -> "Measurement":
         """With the results of a later invocation in the place of their earlier ones."""
@@ -81,6 +84,16 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
             results=[new.get(one.name, one) for one in self.results],
             repeated=self.repeated | dict.fromkeys(new, again.taken),
         )
+
+
+def parted(new: Measurement, earlier: Measurement | None) -> Measurement:
+    """Put the results with HAProxy apart. A part that `new` lacks is kept from `earlier`."""
+    pair = [one for one in new.results if one.name in WITH_HAPROXY]
+    rest = [one for one in new.results if one.name not in WITH_HAPROXY]
+    main = earlier if earlier and not rest else msgspec.structs.replace(new, results=rest)
+    kept = earlier.haproxy if earlier else None
+    haproxy = msgspec.structs.replace(new, results=pair, at_once=1) if pair else kept
+    return msgspec.structs.replace(main, haproxy=haproxy)
 
 
 def split(began: float, marks: Iterable[Mark], ended: float) -> dict[str, float]:

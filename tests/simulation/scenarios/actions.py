@@ -7,7 +7,7 @@ valid values `scenario.py` checks.
 from collections.abc import Callable
 
 from holdfast.config.model import ClusterFile
-from holdfast.events.fields import resource_entity
+from holdfast.events.fields import Health, resource_entity
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused
 from holdfast.wire.rehearsals import Standing
@@ -108,6 +108,22 @@ def recovery_reports(world: ScenarioWorld, node: str, group: str, state: str) ->
 def rehearsal_fails(world: ScenarioWorld, group: str, node: str, text: str) -> None:
     reports = world.hosts[node].groups
     reports[group] = rehearsed(reports[group], Standing(outcome="failed", reason=text))
+
+
+@action("instance of GROUP on NODE fails TEXT")
+def instance_fails(world: ScenarioWorld, group: str, node: str, text: str) -> None:
+    """The node's own instance of the service that the group follows."""
+    world.instance(node, group, Health.FAILED, text)
+
+
+@action("instance of GROUP on NODE cannot be checked TEXT")
+def instance_is_unchecked(world: ScenarioWorld, group: str, node: str, text: str) -> None:
+    world.instance(node, group, Health.DEGRADED, text)
+
+
+@action("instance of GROUP on NODE works")
+def instance_works(world: ScenarioWorld, group: str, node: str) -> None:
+    world.instance(node, group, Health.OK)
 
 
 @action("recovery NODE loses its journal")

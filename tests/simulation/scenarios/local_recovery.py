@@ -4,8 +4,8 @@ core, to the clock and a host of the cluster's model. That model is fixed to the
 from collections.abc import Callable
 from functools import partial
 
+from holdfast.codes import Code
 from holdfast.events.fields import resource_entity
-from holdfast.probes import ASKS_FOR_RESTART
 from holdfast.recovery.core import causes
 from holdfast.recovery.core.messages import ActionDone, SignalReceived
 from holdfast.recovery.core.plan import plans
@@ -60,7 +60,7 @@ class LocalRecovery:
 
     def ask_for_restart(self) -> None:
         """The group's first resource passes on an operator's request, as `folders` does."""
-        model, request = self._model, {"probe": "folders", "reason": ASKS_FOR_RESTART}
+        model, request = self._model, {"probe": "folders", "code": Code.RESTART_ASKED}
         self._step(partial(model.signal, model.plan.names[0], self._cluster.mint(), **request))
 
     def time_out(self, finding: str) -> None:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from holdfast.bus.debts import Debts
 from holdfast.events import event_type
 from holdfast.events.owed import TYPES
 from holdfast.failover_decider.core import decide
@@ -69,6 +70,7 @@ from holdfast.wire import (
     Vote,
 )
 from tests.simulation.simulator.early import EarlyQuestions
+from tests.simulation.simulator.notifying.scene import notified
 from tests.simulation.simulator.places import Place, Service
 
 if TYPE_CHECKING:
@@ -118,7 +120,7 @@ class DeciderService(Service):
         self.early = EarlyQuestions(self)
         self._routine = Routine()
         self._seen = 0
-        self._debts = owed.Debts()
+        self._debts = Debts()
         self._loaded = False
         self._taught: tuple[float, dict[str, Terms]] = (0.0, {})
 
@@ -165,6 +167,8 @@ class DeciderService(Service):
                 self._carry_out(Emit(one.draft()))
         if not self.state.recording and not self.disk_full:
             self.feed(Recording(possible=True))
+        if notified(self.world.seed):
+            self.world.clocks.publish(self, self.state)
         self.after(self.tick, self._tick)
 
     def _carry_out(self, effect: Effect) -> None:

@@ -83,6 +83,7 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
         owed.check(world)
         if notified(seed):
             world.seen += tell(seed, map(sealed, world.drafts))
+            world.seen["told alike with stepped clocks"] += world.clocks.check()
         standing = {group: _standing(world, group) for group in world.file.groups}
         result.outcomes = Counter(how for how, _ in standing.values())
         for group, (how, why) in standing.items():

@@ -38,7 +38,7 @@ def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> 
             node not in failed
             and _whole(world, node)
             and not _waits_for_a_word(state, node)
-            and not constraints.forbids(state, group, node)
+            and not constraints.layout(state).forbids(group, node)
         ):
             return node
     return ""

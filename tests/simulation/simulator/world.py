@@ -24,6 +24,7 @@ from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
 from holdfast.structs import replace
 from holdfast.timing import PROFILES, Timing
+from tests.simulation.simulator.clocks import WallClocks
 from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Engine
 from tests.simulation.simulator.fences import Fences
@@ -71,7 +72,10 @@ SERVICES |= {"storage": StorageService}
 class World:
     """Everything. `run` lets true time pass."""
 
-    def __init__(self, seed: int, tape: "Tape | None" = None) -> None:
+    def __init__(
+        self, seed: int, tape: "Tape | None" = None, file: ClusterFile | None = None
+    ) -> None:
+        """`file` takes the place of the cluster file that the seed draws."""
         self.seed, self.chance = seed, Random(seed)
         chance = self.chance
         self.tape = tape
@@ -82,7 +86,7 @@ class World:
         self.slowest_tick = chance.choice([0.1, 0.5, 0.5, 0.5])
         drawn = _draw_fencing(_draw_cluster(chance), Random(seed + FENCING_SEED))
         self.file = with_programs(with_volumes(with_policies(drawn, seed), seed), seed)
-        self.file = with_guests(with_limits(self.file, seed), seed)
+        self.file = file or with_guests(with_limits(self.file, seed), seed)
         self.policies = has_policies(seed)
         self.file, self.next_voters = with_next_voters(self.file, seed)
         self.files = dict.fromkeys(self.file.places(), self.file)
@@ -108,7 +112,7 @@ class World:
         self.volumes = Volumes(self)
         self.slowness = Slowness(self)
         self.guests = Guests(self)
-        self.programs = Programs(self) if has_programs(seed) else None
+        self.programs = Programs(self) if has_programs(seed) and not file else None
         self.on_learnt: Callable[[Place], None] = lambda _: None
         """Told of every place whose blank voter has its memory."""
         self.sits: Callable[[Service], bool] = lambda _: True
@@ -122,6 +126,7 @@ class World:
         self.without_recovery: set[str] = set()
         """Hosts whose recovery does not start any more."""
         self.drafts: list[tuple[str, Draft]] = []
+        self.clocks = WallClocks(self)
         self._ids = 0
         self._pids = 1000
         for place in self.places.values():
@@ -191,7 +196,11 @@ class World:
         service.run(service.start, ())
 
     def crash(self, service: Service) -> None:
-        """kill -9."""
+        """Kill a service, as `kill -9` does."""
+        place = service.place
+        # During a shutdown it would stay dead, which the lease alone does not cover (README.md).
+        if self.lease_only and place.shuts_down and service is place.service("recovery"):
+            return
         if service.alive:
             self.note(service.place, f"{service.title} is killed", fault=True)
             service.died()
@@ -223,6 +232,7 @@ class World:
     def emitted(self, place: Place, service: str, draft: Draft) -> None:
         """An event is on the record."""
         self.drafts.append((f"/sim/{place.name}/{service}", draft))
+        self.clocks.recorded(*self.drafts[-1])
         if self.tape is not None:
             self.tape.add(self.engine.now, place.name, sentence(draft.data, draft.entity), "event")
         self.invariants.on_emitted(place, draft)

@@ -9,6 +9,7 @@ from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes.machine import Machine
+from tests.support.clocks import CLOCKS
 
 if TYPE_CHECKING:
     from tests.simulation.volumes.world import World
@@ -95,7 +96,7 @@ class Decider:
         old = str(record.primary)
         if undo:
             stated = "all since then"
-            record = transitions.accept_loss(record, machine.name, "operator", stated, at=AT)
+            record = transitions.accept_loss(record, machine.name, "operator", stated, now=CLOCKS)
         lag = "the bound" if loss else ""
         done = transitions.promote(
             record,
@@ -104,7 +105,7 @@ class Decider:
             self._present(),
             lag,
             asynchronous=world.asynchronous,
-            at=AT,
+            now=CLOCKS,
         )
         new, kept_from = done.record, done.kept_from
         new = transitions.without_distant(new, world.distant_from(machine.name), AT)

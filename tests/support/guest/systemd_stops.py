@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.events.fields import Health
-from holdfast.kinds.base import PAUSED, ActionFailed
+from holdfast.kinds.base import ActionFailed, Pause, PausedBy
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.systemd import watch
 from holdfast.kinds.systemd.section import SystemdResource
@@ -164,17 +164,15 @@ async def test_an_instance_that_was_skipped_on_the_standby_is_waited_for(resourc
     await unit.stop()
 
 
-@pytest.mark.parametrize("hangs", [False, True])
-async def test_checks_do_not_count_during_a_restart_unless_it_hangs(resource, hangs):
+async def test_a_restart_by_others_is_a_pause_with_the_time_of_a_stop_and_a_start(resource):
     slow = f"ExecStartPre=sh -c 'while test -e /run/held; do sleep 0.1; done'\nExecStart={WORKER}"
     unit = resource({"pkg.service": f"[Service]\n{slow}\nTimeoutStopSec=1"})
     await unit.start()
     Path("/run/held").touch()
-    async with watched("pkg.service", start_timeout=1.0 if hangs else WITHIN) as seen:
+    async with watched("pkg.service", start_timeout=7.0) as seen:
         systemctl("restart", "--no-block", "pkg.service")
-        await until(lambda: seen[-1][1].startswith(PAUSED), within=WITHIN)
-        if hangs:
-            await until(lambda: seen[-1][1] == "it is activating (start-pre)", within=WITHIN)
+        await until(lambda: isinstance(seen[-1][1], Pause), within=WITHIN)
+        assert (seen[-1][1].by, seen[-1][1].lasts) == (PausedBy.ORDER, 8.0)
         Path("/run/held").unlink()
         await until(lambda: seen[-1][0] is Health.OK, within=WITHIN)
         assert not failures(seen)

@@ -124,10 +124,9 @@ async def test_its_end_is_heard_and_a_restart_of_systemd_is_none(web: SystemdKin
     [
         ("stop", "start", 60, Health.DEGRADED, Health.OK),
         ("stop", "cat", 60, Health.DEGRADED, Health.FAILED),
-        ("stop", "start", 1, Health.FAILED, Health.OK),
         ("kill --signal=KILL", "cat", 60, Health.FAILED, Health.FAILED),
     ],
-    ids=["started again", "left stopped", "overdue", "crashed"],
+    ids=["started again", "left stopped", "crashed"],
 )
 async def test_a_stop_by_a_package_is_no_failure_until_dpkg_ends(
     web, tmp_path, before, after, stop_within, meanwhile, in_the_end
@@ -143,7 +142,7 @@ async def test_a_stop_by_a_package_is_no_failure_until_dpkg_ends(
     dpkg = await asyncio.create_subprocess_exec("dpkg", "--install", deb, stdin=subprocess.PIPE)
     await until(lambda: seen[-1][0] is meanwhile and "deactivating" not in seen[-1][1], within=30)
     if meanwhile is Health.DEGRADED:
-        assert seen[-1][1] == "it is paused by the package manager: it is inactive (dead)"
+        await until(lambda: seen[-1][1] == f"the package manager has stopped {UNIT}", within=30)
         assert Health.FAILED not in dict(seen)
     await dpkg.communicate(b"go\n")
     assert dpkg.returncode == 0

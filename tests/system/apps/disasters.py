@@ -112,6 +112,20 @@ class Disasters:
         sys.stdout.write(f"{place.name} # {line}\n{said}({time.monotonic() - began:.0f} s)\n")
         return said
 
+    def fails(self, place, line, code):
+        """What a command says that must end with this exit code."""
+        ended, said = place.does(line, within=900)
+        sys.stdout.write(f"{place.name} # {line}\n{said}[{ended}]\n")
+        assert ended == code
+        return said
+
+    def add_channel(self, settings):
+        channel = f'[notifications.channels.chat]\nkind = "slack"\n{settings}'
+        self.alpha.run(
+            f"holdfast config show >new.toml; cat >>new.toml <<'END'\n\n{channel}\nEND\n"
+            "holdfast config apply new.toml --yes --state /root/shop"
+        )
+
     def status(self, place):
         said = place.does("holdfast status --json")[1]
         return json.loads(said) if said.startswith("{") else {"wrong": [said]}

@@ -81,6 +81,11 @@ class DebianHost(DebianSystem, ContainerHost):
                 "nsenter", f"--target={self._init()}", "--net", "nft", f"table ip t {{{chain}}}"
             )
 
+    def keep_packets(self) -> None:
+        """End `drop_packets`."""
+        command = "table ip t; delete table ip t"
+        lab.run("nsenter", f"--target={self._init()}", "--net", "nft", command)
+
     @contextlib.contextmanager
     def disk_limited(self, rate: int) -> Iterator[None]:
         """The running host's disk writes at most `rate` bytes a second."""

@@ -23,6 +23,12 @@ def command(page: str, start: str, replacements: dict[str, str] | None = None) -
     return line
 
 
+def block(page: str, word: str) -> str:
+    """The first fenced block of docs/`page` that has `word`."""
+    blocks = re.findall(r"^ *```\w+\n(.*?)^ *```", (DOCS / page).read_text("utf-8"), re.M | re.S)
+    return next(text for text in blocks if word in text)
+
+
 def packages(text: str) -> list[str]:
     """What the `apt-get install` commands in a page's command or in an error message name."""
     named = re.findall(r"\bapt(?:-get)?\s+install((?:[ ]+[\w.+-]+)+)", text)

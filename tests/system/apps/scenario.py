@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Iterator
 
+from tests.support.debian import WHOLE
 from tests.system.apps import manual
 from tests.system.apps.applications.base import ADDRESS, Application, NoAnswer
 from tests.system.apps.client import Client, lost
@@ -193,6 +194,8 @@ class Scenario:
         said = self.site.holdfast("doctor --json", code=None)
         lines = json.loads(said)["lines"]
         busy = {node for line in lines for node in _BUSY.findall(line["text"])}
+        if WHOLE:  # these kernels report no pressure, and the doctor itself keeps them busy
+            busy |= {host.name for host in self.site.hosts}
         found = [line for line in lines if _unexpected(line, busy)]
         assert not found, json.dumps(found, indent=1)
 

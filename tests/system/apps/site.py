@@ -60,11 +60,15 @@ class Site(DeployedSite[DebianHost]):
         self.init()
         return self.desk.run(manual.command("packages.md", "holdfast deploy wheels"))
 
+    def await_wheels(self) -> None:
+        """Wait until the folder `wheels` is complete."""
+        self._wheels.result()
+
     def init(self) -> str:
         """The part of `deploy` that installs the fence agent and describes the cluster."""
         for one in self.places:
             one.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
-        self._wheels.result()
+        self.await_wheels()
         return self.desk.run(manual.command("packages.md", "holdfast init --name", OWN_VALUES))
 
 
@@ -76,7 +80,9 @@ def _require_programs() -> None:
 
 
 @contextlib.contextmanager
-def opened(folder: Path, *more_hosts: str, wheels: bool = True) -> Iterator[Site]:
+def opened(
+    folder: Path, *more_hosts: str, wheels: bool = True, host: type[DebianHost] = DebianHost
+) -> Iterator[Site]:
     """The places run, with nothing installed. The calling thread is in their network.
 
     Without `wheels`, the caller brings a package. An exception that leaves the block gets the
@@ -86,7 +92,7 @@ def opened(folder: Path, *more_hosts: str, wheels: bool = True) -> Iterator[Site
     with contextlib.ExitStack() as stack:
         builder = stack.enter_context(ThreadPoolExecutor())
         built = builder.submit(software.wheels, folder / "wheels") if wheels else None
-        kind, base = (WholeMachine, image.base(SUITE)) if WHOLE else (DebianHost, software.base())
+        kind, base = (WholeMachine, image.base(SUITE)) if WHOLE else (host, software.base())
         places = stack.enter_context(
             machines(folder, "alpha", "beta", "witness", *more_hosts, kind=kind)
         )

@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.notifier.core.noise import RECOVERS_WITHIN
+from tests.support import lab
 from tests.system.apps.applications.postgresql import PostgreSQL
 from tests.system.apps.client import Client, lost
 from tests.system.apps.heavy_days import LargePostgreSQL
@@ -20,13 +21,16 @@ from tests.system.apps.scenario import Scenario, prepare
 from tests.system.lab.machines import OBSERVER
 
 REPORTED_WITHIN = 60.0
+ENDED_WITHIN = 180.0
+"""A service that restarts for the cure ends its report by not repeating it."""
 SERVES_WITHIN = 45.0
 OUTLASTS_LEASE = 8.0
 CHAT_PORT = 8001
 _CURE = re.compile(
-    r"`\w|[:;,.] (check|start|install|free|see|restore|make|load|remove|replace|create|add)\b", re.I
+    r"`\w|[:;,.] (check|start|install|free|see|restore|make|load|remove|replace|create|add|move)\b",
+    re.I,
 )
-_FUNCTIONS = """
+FUNCTIONS = """
 STATE=/var/lib/holdfast BUS=/var/lib/holdfast-bus/jetstream
 RELEASE=$(echo /opt/holdfast-releases/*)
 end() {
@@ -52,6 +56,10 @@ class Row(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
     configure: str = ""
     """A script, and an addition to the cluster file, after which the cluster is still healthy."""
     script: str = msgspec.field(name="break", default="")
+    library: str = ""
+    """A C file of this folder, which the place gets as /opt/preload.so."""
+    typed: str = ""
+    """What the operator types after the script, with any outcome."""
     drop: list[str] = []
     """The packets that the place loses, as nftables matches them."""
     reboot: bool = False
@@ -61,6 +69,12 @@ class Row(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
     must_report: bool = False
     """The harm would come only after the failover."""
     must_heal: bool = False
+    cure: str = ""
+    cure_typed: str = ""
+    """A script and a command, after which the report must end. Such a row must be reported."""
+
+    def has_cure(self):
+        return bool(self.cure or self.cure_typed)
 
 
 ROWS = msgspec.toml.decode(
@@ -114,6 +128,7 @@ class Sweep:
         site.on_each(lambda one: one.run("sync -f /"), site.places)
         site.on_each(DebianHost.cut_power, site.places)
         site.on_each(DebianHost.save_disk, site.places)
+        site.desk.run("cp -a $HOLDFAST_HOME saved-home")
 
     def play(self, name):
         """How the row has passed."""
@@ -123,12 +138,18 @@ class Sweep:
         self._reset()
         with Client(self._scenario.application, self._scenario.address).writing() as client:
             self._serves(client, "before the fault")
+            if row.library:
+                built, source = site.folder / "preload.so", Path(__file__).with_name(row.library)
+                lab.run("gcc", "-shared", "-fPIC", "-o", str(built), str(source))
+                place.put(built, "/opt/preload.so")
             self._run(place, row.before)
             if row.configure:
                 self._configure(row.configure)
                 time.sleep(RECOVERS_WITHIN)  # the notifier is quiet after that maintenance
             self._messages.clear()
             self._run(place, row.script)
+            if row.typed:
+                site.desk.run(row.typed, code=None)
             addresses = {role: one.address() for role, one in places.items()}
             place.drop_packets([match.format(**addresses) for match in row.drop])
             if row.reboot:
@@ -139,6 +160,9 @@ class Sweep:
                 site.holdfast(f"rehearse {self._scenario.group}", code=None)
             reported, seen = self._await_report(row, place)
             self._serves(client, f"after the fault alone; {seen}")
+            if row.has_cure():
+                assert reported, f"not reported; {seen}"
+                return f"reported: {seen}; {self._cure(row, place)}"
             if reported and not row.must_heal:
                 return f"reported: {seen}"
             assert not row.must_report, f"not reported; {seen}"
@@ -147,8 +171,21 @@ class Sweep:
             self._lose_hosts(client, place, seen)
             return f"survived: {seen}"
 
+    def _cure(self, row, place):
+        """Follow the advice, after which `status` is healthy and the chat hears of the end."""
+        self._run(place, row.cure)
+        if row.cure_typed:
+            self._site.desk.run(row.cure_typed)
+        self._site.until("healthy after the cure", lambda: not self._status()["wrong"], within=30)
+
+        def ends():
+            return [message for message in self._messages if "resolved:" in message]
+
+        return f"ended: {self._site.until('the end is told', ends, within=ENDED_WITHIN)}"
+
     def _reset(self):
         site = self._site
+        site.desk.run("rm -r $HOLDFAST_HOME; cp -a saved-home $HOLDFAST_HOME")
         site.on_each(DebianHost.cut_power, site.places)
         site.on_each(DebianHost.restore_disk, site.places)
         site.on_each(DebianHost.boot, site.places)
@@ -166,7 +203,7 @@ class Sweep:
     def _run(self, place, script):
         if script:
             group, (unit,) = self._scenario.group, self._scenario.application.units
-            place.run(f"GROUP={group} UNIT={unit}{_FUNCTIONS}{script}")
+            place.run(f"GROUP={group} UNIT={unit}{FUNCTIONS}{script}")
 
     def _status(self):
         said = self._site.holdfast("status --json", code=None)

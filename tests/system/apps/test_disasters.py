@@ -1,8 +1,10 @@
 """Each loss of docs/disaster.md, with its commands, under a client that commits."""
 
 import itertools
+import os
 import re
 import shutil
+import sys
 import time
 from contextlib import closing
 from datetime import datetime
@@ -10,12 +12,21 @@ from datetime import datetime
 import pytest
 
 from tests.support.collector import Collector
-from tests.system.apps import software
-from tests.system.apps.disasters import ADDRESS, DISTANT_ADDRESS, GROUP, UNIT, Disasters, command
+from tests.system.apps import advice, software
+from tests.system.apps.disasters import (
+    ADDRESS,
+    DISTANT_ADDRESS,
+    GROUP,
+    OLD_CLUSTER_ACTS_WITHIN,
+    UNIT,
+    Disasters,
+    command,
+)
 from tests.system.apps.distant_link import behind_link
 from tests.system.apps.host import DebianHost
 from tests.system.apps.site import opened
-from tests.system.lab.machines import OBSERVER
+from tests.system.apps.sweep import CHAT_PORT, chat
+from tests.system.lab.machines import LAN, OBSERVER
 
 pytestmark = [
     pytest.mark.apps,
@@ -23,8 +34,14 @@ pytestmark = [
     pytest.mark.skipif(software.SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
 ]
 
+FIRST_SEED, SEEDS = (
+    int(os.environ.get("ADVICE_SEED", "1")),
+    int(os.environ.get("ADVICE_SEEDS", "3")),
+)
 COPY = f"/var/lib/holdfast-volumes/{GROUP}.raw"
 REPLACE = "holdfast replace {} --state /root/shop --yes"
+CHAT = f"http://{OBSERVER}:{CHAT_PORT}"
+BUS_SETTINGS = "/etc/systemd/system/holdfast-bus.service.d"
 LOSS = "holdfast.volume.rescue.loss"
 PAGE = """python3 -c 'from urllib.request import urlopen
 print(next(line for line in urlopen("http://127.0.0.1:8470/api/view") if b"gamma" in line))'"""
@@ -67,7 +84,7 @@ def interrupted(place, line):
         code, said = place.does(f"timeout -s KILL {seconds} {line}; true")
         if code == 0:
             return
-        assert code == 137 or "another installation is under way" in said, said
+        assert code == 137, said
         assert seconds < 200, said
 
 
@@ -99,6 +116,21 @@ def test_alpha_is_lost_with_all_keys(shop):
     assert shop.starts(beta) == 1
     assert re.search("(?s)fence.*rebuild", recorded(alpha))
     shop.redundant(beta, alpha)
+
+
+def test_after_a_rebuild_an_old_backup_is_named_and_a_host_needs_no_package(shop):
+    beta, gamma = shop.beta, shop.gamma
+    lose_alpha(shop)
+    shop.type(beta, "holdfast rebuild")
+    shutil.copy(shop.site.folder / "shop.tar.gz", beta.files / "root")
+    beta.run("holdfast restore shop.tar.gz --out /root/old")
+    said = shop.fails(beta, "holdfast replace witness --state /root/old --yes", 2)
+    assert "holdfast rescue" not in said
+    assert "from before a rebuild" in said
+    shop.boot("blank", gamma)
+    beta.run("! dpkg -s holdfast")
+    shop.type(beta, "holdfast node add", "", "second-site.md")
+    shop.serves()
 
 
 def test_alpha_and_the_witness_are_lost(shop):
@@ -145,9 +177,134 @@ def test_old_machines_that_served_unaware_are_taken_back(shop):
     shop.site.until("alpha has stopped", lambda: alpha.does(f"systemctl is-active {UNIT}")[0])
     shop.serves()
     shop.client.address = ADDRESS
-    shop.type(beta, "holdfast rebuild")
+    assert "was written on both sides" in shop.fails(beta, "holdfast rebuild --yes", 2)
+    beta.run(f"{shop.status(beta)['commands'][1]} --yes", within=900)
     alpha.run(f"ls /var/lib/holdfast/storage_replication/{GROUP}/kept.*")
     shop.redundant(beta, alpha)
+
+
+def test_a_rebuild_fails_and_then_has_two_of_three_voters(shop):
+    alpha, beta, witness = shop.cluster
+    shop.destroy(alpha, witness)
+    shop.type(beta, "holdfast rescue")
+    shop.boot("blank", alpha)
+    alpha.run(
+        f"mkdir {BUS_SETTINGS}; echo -e '[Service]\\nExecStartPre=false' >{BUS_SETTINGS}/z.conf"
+    )
+    assert f"{GROUP} runs on beta again" in shop.fails(beta, "holdfast rebuild --yes", 2)
+    shop.serves()
+    alpha.run(f"rm -r {BUS_SETTINGS}; systemctl daemon-reload")
+    said = shop.fails(beta, "holdfast rebuild --yes", 1)
+    assert "still wrong: the voter of witness is silent" in said
+    shop.serves()
+    shop.site.on_each(DebianHost.cut_power, [alpha, beta])
+    shop.site.on_each(DebianHost.boot, [alpha, beta])
+    shop.serves()
+    shop.boot("blank", witness)
+    beta.run(f"{said.splitlines()[-1].partition(': ')[2]} --yes", within=900)
+    shop.redundant(*((beta, alpha) if shop.starts(beta) else (alpha, beta)))
+
+
+def test_a_rebuild_without_the_other_host_which_returns_later(shop):
+    alpha, beta, witness = shop.cluster
+    shop.destroy(alpha, witness)
+    shop.type(beta, "holdfast rescue")
+    shop.boot("blank", witness)
+    assert "holdfast replace alpha" in shop.fails(beta, "holdfast rebuild --yes", 1)
+    shop.serves()
+    shop.boot("old", alpha)
+    assert "holdfast replace alpha" in shop.fails(alpha, "holdfast rebuild --yes", 2)
+    beta.run("holdfast replace alpha --yes", within=900)
+    assert shop.starts(beta) == 2
+    shop.redundant(beta, alpha)
+
+
+def test_a_rebuild_names_the_package_and_the_channel_that_are_missing(shop):
+    alpha, beta, witness = shop.cluster
+    write_url = f"mkdir -p /root/shop/channels.d; echo {CHAT} >/root/shop/channels.d/slack"
+    alpha.run(write_url)
+    shop.add_channel('url_file = "slack"')
+    shop.destroy(beta, witness)
+    alpha.run("rm -r /root/shop")
+    shop.type(alpha, "holdfast rescue")
+    shop.boot("blank", beta, witness)
+    beta.run("mv /lib/systemd/system/postgresql@.service /root; systemctl daemon-reload")
+    said = shop.fails(alpha, "holdfast rebuild --yes", 1)
+    assert re.search("still wrong: .*could not survive the loss of alpha.*install", said)
+    assert "write /root/shop/channels.d/slack, and run `holdfast deploy`" in said
+    beta.run("mv /root/postgresql@.service /lib/systemd/system; systemctl daemon-reload")
+    with chat():
+        alpha.run(f"{write_url}; holdfast deploy; holdfast notify test chat", within=900)
+        shop.redundant(alpha, beta)
+
+
+def test_a_mistaken_rescue_shows_both_sides_and_keeps_the_chosen_one(shop):
+    alpha, beta, _ = shop.cluster
+    with chat() as messages:
+        shop.add_channel(f'url = "{CHAT}"')
+        shop.client.address = alpha.address()
+        rescue = f"until holdfast rescue {GROUP} --yes; do sleep 1; done; touch /rescued"
+        beta.run(f"systemd-run sh -c '{rescue}'")
+        beta.unplug(LAN)
+        shop.site.until("the rescue", (beta.files / "rescued").exists, within=120)
+        shop.serves()
+        shop.site.until(
+            "a message", lambda: "outside of its cluster" in notices_of(beta), within=90
+        )
+        beta.plug_in(LAN)
+        choices = ["holdfast rebuild --discard beta", "holdfast rebuild --discard alpha"]
+        told = shop.site.until(
+            "both commands", lambda: [one for one in messages if choices[0] in one], within=90
+        )
+        assert re.search(f"(?is)critical.*{choices[1]}.*only alpha has about", told[0]), told
+        for host in (alpha, beta):
+            view = shop.status(host)
+            [split] = view["splits"]
+            assert view["commands"] == choices
+            assert min(split["only_other"]["size"], split["only_rescuer"]["size"]) > 0
+        assert choices[0] in shop.fails(beta, "holdfast rebuild --yes", 2)
+        assert "only beta has about" in alpha.run(f"{choices[0]} --yes", within=900)
+        shop.client.address = ADDRESS
+        shop.site.until("the end", lambda: "The cluster is rebuilt" in str(messages), within=60)
+        shop.redundant(alpha, beta)
+
+
+def notices_of(host):
+    """The messages that a notifier has written and not delivered yet."""
+    return (host.files / "var/lib/holdfast/notifier/troubles.json").read_text()
+
+
+def test_the_main_site_is_switched_off_for_planned_work(shop):
+    alpha, beta, witness, gamma, client = *shop.cluster, shop.gamma, shop.client
+    begin, end = (command("second-site.md", f"holdfast maintenance {one}") for one in ("on", "off"))
+    assert "cannot run at the second site" in shop.fails(alpha, begin, 2)
+    shop.boot("blank", gamma)
+    shop.add_second_site()
+    assert '"changed":false' in alpha.run(f"{end} --json")
+    keys = alpha.run("cat /root/shop/pins.json")
+
+    assert "may be switched off now" in shop.fails(alpha, begin, 0)
+    client.address = DISTANT_ADDRESS
+    shop.serves()
+    served_since = client.count()
+    witness.cut_power()
+    shop.site.on_each(lambda one: one.shut_down(within=120), [alpha, beta])
+    time.sleep(OLD_CLUSTER_ACTS_WITHIN)
+    view = shop.status(gamma)
+    assert ("announced work" in view["wrong"][0], view["commands"]) == (True, [])
+    for place in (beta, witness, alpha):
+        place.boot()
+        time.sleep(OLD_CLUSTER_ACTS_WITHIN / 2)
+    shop.serves()
+    assert client.longest_gap(served_since) < 3
+    assert (shop.starts(alpha), shop.starts(beta)) == (0, 0)
+
+    assert "still wrong" not in shop.fails(alpha, end, 0)
+    client.address = ADDRESS
+    assert (shop.starts(gamma), shop.starts(alpha)) == (1, 1)
+    assert alpha.run("cat /root/shop/pins.json") == keys
+    assert re.search("(?s)start.*maintenance.*main_site", recorded(alpha))
+    shop.redundant(alpha, beta)
 
 
 def test_holdfast_is_broken_everywhere(shop):
@@ -195,6 +352,22 @@ def test_a_disk_a_store_and_the_witness_are_lost_in_turn(shop):
     alpha.run(REPLACE.format("witness"))
     assert shop.starts(alpha) == 1
     shop.redundant(alpha, beta)
+
+
+def test_a_new_witness_lacks_the_certificate_of_the_page(shop):
+    alpha, beta, witness = shop.cluster
+    copy = "cat /etc/holdfast/secrets/server.{pem,key} >/etc/page.pem"
+    shop.site.on_each(lambda one: one.run(copy), [beta, witness])
+    web = '[web]\nlisten = "address"\ncertificate = "/etc/page.pem"\nkey = "/etc/page.pem"'
+    web += f'\nusers.ann.password = "scrypt$15$8$3${"0" * 32}${"0" * 64}"'
+    alpha.run(f"""holdfast config show >new.toml; echo '\n{web}' >>new.toml
+        holdfast config apply new.toml --yes""")
+    shop.boot("blank", witness)
+    alpha.does(REPLACE.format("witness"), within=900)
+    missing = "witness serves no web page, because /etc/page.pem is missing"
+    shop.site.until("a finding", lambda: missing in str(shop.status(alpha)["wrong"]), within=60)
+    witness.run(copy)
+    shop.healthy(alpha)
 
 
 def test_a_restart_that_grows_nothing_is_no_success(shop):
@@ -260,10 +433,23 @@ def test_the_main_site_is_lost(shop):
         shop.serves()
         shop.site.until("they know", lambda: "gamma has rescued" in str(shop.status(beta)["wrong"]))
         shop.boot("blank", *shop.cluster)
-        shop.type(gamma, "holdfast rebuild")
+        said = shop.fails(gamma, f"{command('disaster.md', 'holdfast rebuild')} --yes", 1)
+        assert f"`holdfast switchover {GROUP} --to alpha`" in said
         assert shop.starts(gamma) == 3
         shop.type(
             gamma, "holdfast switchover shop --to alpha", "--state /root/shop", "second-site.md"
         )
         client.address = ADDRESS
         shop.redundant(alpha, beta)
+
+
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS))
+def test_the_advice_leads_out(shop, seed):
+    operator = advice.ShopOperator(shop, situation := advice.draw(seed))
+    sys.stdout.write(f"\nseed {seed}: {situation}\n")
+    try:
+        operator.play()
+        shop.serves()
+    finally:
+        shop.site.switched_off.clear()  # a fault of the owner may rightly end in its fence
+    sys.stdout.write(f"seed {seed}: healthy after {operator.typed}\n")

@@ -46,14 +46,16 @@ def install(site, unit):
 def attempt(site, unit):
     """No client writes during `protect`, which is the harder case."""
     address, group = site.free_address(), unit.replace(".", "-")
-    code, said = site.alpha.does(
-        f"holdfast protect {unit} --move-data --address {address}/24 --yes"
-    )
+    line = f"holdfast protect {unit} --move-data --address {address}/24 --yes"
+    code, said = site.alpha.does(line)
     sys.stdout.write(said)
-    if code:
+    if code and (second := SERVICES[unit].get("second")):
+        sys.stdout.write(site.alpha.run(f"{line} {second}"))
+    elif code:
         printed = re.search(r"(?m)^with these options: (.*)", said)
         assert printed, said
         sys.stdout.write(site.alpha.run(printed[1]))
+    assert "may not reach it" not in said
     client(site, site.alpha, unit, "put", address, "later")
     client(site, site.alpha, unit, "get", address, "later")
     assert "keeps data in" not in site.holdfast(f"try {group}")

@@ -76,6 +76,8 @@ def test_a_deb_is_installed_upgraded_and_purged_without_a_network(system, suite,
     shell("setpriv --reuid=nobody holdfast --version")
 
     assert "--move-data" in shell("man holdfast")
+    assert "holdfast rescue" in shell("setpriv --reuid=nobody holdfast manual disaster")
+    assert "kinds/systemd" in shell("holdfast manual")
     assert "switchover" in shell("fish -c 'complete -C \"holdfast sw\"'")
     assert "_holdfast" in shell("zsh -c 'autoload compinit; compinit; echo $_comps[holdfast]'")
     assert "switchover" in shell(

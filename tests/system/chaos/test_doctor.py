@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shutil
 import stat
 import sys
 import tarfile
@@ -135,6 +136,20 @@ async def test_a_place_examines_the_whole_cluster_with_its_own_key(cluster):
     done = await ask(cluster.holdfast("switchover", "ledger"), timeout=240)
     assert done.code == 0, done
     await doctor_where(command, lambda now: results(now, "moved") == {"": "pass"}, "it has moved")
+
+
+async def test_status_notes_a_wrong_clock_of_its_own_machine(cluster):
+    if not shutil.which("faketime"):
+        pytest.skip("install faketime")
+
+    async def notes(offset: str) -> list[str]:
+        shifted = ["env", "FAKETIME_DONT_FAKE_MONOTONIC=1", "faketime", "-f", offset]
+        done = await ask([*shifted, *cluster.holdfast("status", "--json")], timeout=240)
+        return [note for note in json.loads(done.output)["notes"] if "clock" in note]
+
+    assert await notes("+4m") == []
+    (note,) = await notes("-15m")
+    assert note.startswith("the clock of this machine is 15 min behind that of")
 
 
 def unpacked(file: Path, into: Path) -> dict[str, bytes]:

@@ -38,7 +38,9 @@ async def proven(cluster: RunningCluster) -> AsyncIterator[RunningCluster]:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def fragile(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[RunningCluster]:
     """One in which nothing is recovered where it failed."""
-    made = RunningCluster(tmp_path_factory.mktemp("fragile"), profile="standard", attempts=0)
+    made = RunningCluster(
+        tmp_path_factory.mktemp("fragile"), profile="standard", attempts=0, any_moves=True
+    )
     async with running(made) as started:
         yield started
         await started.audit()

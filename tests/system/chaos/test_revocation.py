@@ -12,7 +12,7 @@ import pytest
 
 from holdfast.bus.credentials import tls_context
 from holdfast.bus.members import SYSTEM_USER
-from holdfast.console.deploy.preflight import heard
+from holdfast.client.presence import heard
 from holdfast.console.provision import credentials
 from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import HOSTS, RunningCluster, eventually

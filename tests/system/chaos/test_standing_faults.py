@@ -3,6 +3,7 @@
 import pytest
 
 from holdfast.bus.streams import OWNERSHIP_STREAM
+from holdfast.codes import Code
 from holdfast.console.sandbox.demo.processes import run
 from tests.support.buses import lead_from
 from tests.support.cluster import HOSTS, RunningCluster
@@ -30,11 +31,12 @@ async def test_a_damaged_record_is_reported_and_blocks_no_failover(tmp_path):
         await witness.stop()
         flip_bit_of_record(tmp_path / "state/places/witness", OWNERSHIP_STREAM, "ledger")
         await witness.start()
-        await cluster.status_where(
+        reported = await cluster.status_where(
             lambda status: "`holdfast replace witness`" in status.notices.get("witness", ""),
             "the witness reports its damaged record",
             timeout=120,
         )
+        assert reported.notice_codes == {"witness": Code.RECORD_DAMAGED}
         assert (await run(cluster.holdfast("status"), timeout=60))[0] == 1
 
         await lead_from(cluster.operator, OWNERSHIP_STREAM, "witness")

@@ -1,6 +1,7 @@
 """`docker compose up` alone, and a machine that loses power: the ledger answers, with its data."""
 
 import json
+import sys
 import time
 from collections.abc import Iterator
 
@@ -30,10 +31,11 @@ URLS = ["--url", "http://alpha:8080", "--url", "http://beta:8080"]
 
 @pytest.fixture
 def up(image: str) -> Iterator[None]:
-    """What compose.yaml says to type, and nothing else."""
+    """Type what compose.yaml says, and nothing else. A failure shows the cluster's events."""
     remove()
     compose("up", "--detach")
     yield
+    sys.stdout.write(console("sh", "-c", "timeout 20 holdfast events --since all || true"))
     remove()
 
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.balancer import GROUP_PORT, never_dropped
 from tests.support.compose_site import PLACES, ComposeSite, compose_site, derived
 from tests.support.containers import ROOT
 from tests.support.lab import inside
@@ -58,7 +59,8 @@ def deploy_example(site: ComposeSite, image: str) -> Client:
     """As the manual says; on return the database has a table with one row."""
     cluster = EXAMPLE.read_text().replace("10.0.0.", "10.77.0.").replace("16GiB", "256MiB")
     # Here many share a processor.
-    cluster = cluster.replace("[nodes.alpha]", 'profile = "tolerant"\n\n[nodes.alpha]')
+    settings = f'profile = "tolerant"\ngroup_port = {GROUP_PORT}\n'
+    cluster = cluster.replace("[nodes.alpha]", f"{settings}\n[nodes.alpha]")
     (site.desk.folder / "cluster.toml").write_text(cluster)
     site.desk.run(f"holdfast init --config cluster.toml --compose {image} --operator alpha")
     site.desk.run(f"echo POSTGRES_PASSWORD={PASSWORD} | tee web/{{alpha,beta}}/postgres.env")
@@ -89,7 +91,10 @@ def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
         alpha, client = site.machines["alpha"], deploy_example(site, image)
         before = serving(alpha)
-        site.desk.run(f"holdfast upgrade {newer}")
+        with never_dropped(tmp_path, "shop", site.lab.address("alpha"), site.lab.observer):
+            site.desk.run(f"holdfast upgrade {newer}")
+            crash(site, "recovery")
+            site.desk.status()
         replaced = {"bus", "decider", "monitor", "presence", "recovery", "storage"}
         assert site.images("alpha") == {newer: replaced, image: {"workloads"}}
         containers = alpha.docker("ps", "--quiet")

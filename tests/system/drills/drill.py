@@ -74,8 +74,10 @@ class Drilled:
 
 def cluster_of_drills(folder: Path) -> RunningCluster:
     """Three groups on two hosts, and a witness."""
-    made = RunningCluster(folder, profile="standard", extra=EXTRA + QUIET)
-    text = made.local.config.read_text().replace("attempts = 50", "attempts = 0")
+    made = RunningCluster(
+        folder, profile="standard", extra=EXTRA + QUIET, attempts=0, any_moves=True
+    )
+    text = made.local.config.read_text()
     # So many losses and moves are this test's doing: no host and no group is to blame.
     for section in ("nodes.alpha", "nodes.beta"):
         text = text.replace(f"[{section}]\n", f"[{section}]\nmax_failures = 100\n")

@@ -21,7 +21,7 @@ _BOOT = f"""
 root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
 exec {NSPAWN} --directory="$root" --timezone=off "$@" \
-    --system-call-filter="@keyring bpf fanotify_init fanotify_mark open_by_handle_at" \
+    --system-call-filter="@keyring bpf fanotify_init fanotify_mark open_by_handle_at pidfd_getfd" \
     --boot -- --unit=multi-user.target --show-status=no
 """
 # With a writable /proc/sys/net, nspawn covers the host's own /sys/block with the machine's.

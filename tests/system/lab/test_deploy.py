@@ -9,6 +9,7 @@ from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.machine import NEEDRESTART, RELEASES, UNITS
 from holdfast.ledger.client import LedgerClient
 from tests.support import lab
+from tests.support.balancer import GROUP_PORT, never_dropped
 from tests.support.deployed_site import DeployedSite
 from tests.support.documents import DOCS, blocks
 from tests.system.lab.machines import machines, need
@@ -138,18 +139,23 @@ def test_places_join_by_themselves_and_get_new_certificates(tmp_path, software):
 def test_an_upgrade_spares_the_workload_though_recovery_fails_or_is_slow(tmp_path, software):
     old, new = map(software.preinstalled, (software.present(), software.next()))
     with site(tmp_path, software, *PLACES) as (desk, alpha, beta, witness):
-        desk.run(f"{INIT}; holdfast deploy {old}")
+        desk.run(INIT)
+        desk.run(f"sed -i '/^.cluster.$/a group_port = {GROUP_PORT}' web/cluster.toml")
+        desk.run(f"holdfast deploy {old}")
         desk.describe(GROUP)
         desk.run("holdfast config apply web/cluster.toml --yes")
         desk.active_on("alpha")
         workload, release = alpha.run(WORKLOAD), read_package(old)["release"]
 
-        before_recovery(alpha, f"grep -rq {release} /usr/local/lib/systemd/system")
-        assert "alpha: going back" in desk.run(f"holdfast upgrade {new}", code=2)
-        assert alpha.run(WORKLOAD) == workload
+        with never_dropped(tmp_path, "work", "10.9.0.1", witness.namespace):
+            alpha.run("systemctl restart holdfast-bus holdfast-workloads 'holdfast@*'")
+            desk.status()
+            before_recovery(alpha, f"grep -rq {release} /usr/local/lib/systemd/system")
+            assert "alpha: going back" in desk.run(f"holdfast upgrade {new}", code=2)
+            assert alpha.run(WORKLOAD) == workload
 
-        before_recovery(alpha, "sleep 15")  # two leases
-        assert "beta: restarting" not in desk.run(f"holdfast upgrade {new}")
+            before_recovery(alpha, "sleep 15")  # two leases
+            assert "beta: restarting" not in desk.run(f"holdfast upgrade {new}")
         assert alpha.run(WORKLOAD) == workload
         assert all(runs_from(one, new) for one in (alpha, beta, witness))
         assert not desk.status()["marks"]

@@ -10,7 +10,8 @@ import pytest
 
 from holdfast.config.load import load
 from holdfast.console.doctor import machine_checks
-from holdfast.console.doctor.evidence import Clock, Evidence, Examined
+from holdfast.console.doctor.evidence import Evidence, Examined
+from holdfast.keys.clocks import Clock
 from holdfast.kinds.filesystem import freezing, mounting, unmounting
 from holdfast.kinds.filesystem.task import SOCKET, Task
 from holdfast.kinds.vm import apparmor, definition, requirements

@@ -55,6 +55,24 @@ def test_a_bound_parent_is_refused_unless_it_gets_the_mount(node, tmp_path):
     assert (node.store / "late").exists()
 
 
+def test_a_folder_that_an_overlay_numbers_anew_has_not_changed(tmp_path):
+    need_devices()
+    for name in ("lower", "upper", "root"):
+        (tmp_path / name).mkdir()
+    upper, root = tmp_path / "upper", tmp_path / "root"
+    layers = f"lowerdir={tmp_path}/lower,upperdir={upper}/files,workdir={upper}/work,xino=off"
+    script = (
+        f'mount -t tmpfs none "$1"; mkdir "$1/files" "$1/work"; mount -t overlay -o {layers} o "$2"'
+    )
+    with elsewhere(script, upper, root) as shell:
+        seen = Path(f"/proc/{shell.pid}/root{root}")
+        (seen / "base").mkdir()
+        number, before = (seen / "base").stat().st_ino, copying.scan([str(seen)], set())
+        run("nsenter", f"--mount=/proc/{shell.pid}/ns/mnt", "mount", "-o", "remount", root)
+        assert (seen / "base").stat().st_ino != number
+        assert copying.scan([str(seen)], set()).signatures == before.signatures
+
+
 def test_a_file_is_known_under_any_name(node, tmp_path):
     def used():
         return [

@@ -80,7 +80,7 @@ def run(steps: list[Step], released: str, title: str, again: str) -> int:
         title, again = f"{title}, from {released}", f"{again} RELEASED={released}"
     folder = Path(tempfile.mkdtemp(prefix="holdfast-year-"))
     folder.chmod(0o755)
-    if any(step.name == "reinstall_package" for step in steps):
+    if any(step.name in ("reinstall_package", "upgrade_package", "install_late") for step in steps):
         shutil.copy(builds.package("nginx"), folder / "nginx.deb")
     say(f"{title}: {len(steps)} steps, in {folder}")
     times: Times = defaultdict(list)

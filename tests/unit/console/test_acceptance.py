@@ -48,7 +48,7 @@ def test_a_clock_inside_the_validity_accepts(keys, ahead):
 
 
 @pytest.mark.parametrize(
-    ("ahead", "said"), [(-2 * HOUR, "2.0 h behind"), (900 * DAY, "900 days ahead of")]
+    ("ahead", "said"), [(-2 * HOUR, "2.0 h behind"), (40_000 * DAY, "40000 days ahead of")]
 )
 def test_a_refusal_names_the_place_the_difference_and_the_cure(keys, ahead, said):
     places = installed(keys, beta=ahead)

@@ -22,9 +22,9 @@ LOST = NotificationFailed(channel="team", about="x", attempts=9, reason="status 
 
 def test_a_channel_that_takes_nothing_is_bad_news_since_it_began() -> None:
     events = [
-        said("2026-01-31T12:00:00Z", WELL),
-        said("2026-02-01T00:10:00Z", DEAD),
+        said("2026-03-01T12:00:00Z", WELL),  # by a clock that was ahead
         said("2026-01-31T12:10:00Z", DEAD),
+        said("2026-02-01T00:10:00Z", DEAD),
     ]
     (one,) = findings([report("team", events)])
     assert one.wrong

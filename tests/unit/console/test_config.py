@@ -1,5 +1,6 @@
 """What a new configuration would do, in words; and what can be taken over live."""
 
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -7,10 +8,10 @@ import pytest
 
 from holdfast.config.live import fixed, with_live
 from holdfast.config.model import ClusterFile, CommandResource, ProcessResource, Thresholds, Witness
-from holdfast.console.config import versions
 from holdfast.console.config.copies import undone
-from holdfast.console.config.plan import differences, plan
+from holdfast.console.config.plan import Difference, differences, plan
 from holdfast.console.deploy.restarts import needed
+from holdfast.failover_decider.core.requests.configuration import difference
 from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.prediction import predict
 from holdfast.kinds.vm.section import VmResource
@@ -83,26 +84,6 @@ def test_live_migration_is_turned_on_and_off_without_a_restart(before, after) ->
     ]
 
 
-def test_the_first_key_of_a_version_needs_the_word_of_every_place() -> None:
-    def with_keys(group: dict[str, Any], **guest: Any) -> ClusterFile:
-        resources = {"guest": VmResource(domain="erp", **guest)}
-        return cluster(policies={"g0": {"resources": resources, **group}})
-
-    rehearsed = with_keys({"rehearse_every": 600.0})
-    live = with_keys({"rehearse_every": 600.0}, live_migration=False)
-    assert versions.first_used(with_keys({}), rehearsed) == ["rehearse_every"]
-    assert versions.first_used(live, with_keys({}, state_volume="state")) == []
-    monitor = msgspec.structs.replace(live.monitor, report_only=["filesystem_failed"])
-    reported = msgspec.structs.replace(live, monitor=monitor)
-    assert versions.first_used(live, reported) == ["filesystem_failed"]
-    keys = versions.first_used(rehearsed, live)
-    said = {"alpha": [], "beta": ["groups.g0.resources.guest.live_migration: unknown key"]}
-    old, silent = versions.refusals(keys, said, ["alpha", "beta", "witness"])
-    assert old.startswith("beta has an earlier version: `live_migration` needs 0.7.0")
-    assert silent.startswith("witness does not answer")
-    assert not list(versions.refusals([], {}, ["alpha"]))
-
-
 def test_a_group_that_nobody_would_run_is_said() -> None:
     new = cluster(policies={"g0": {}, "g1": {"apart_from": ["g0"], "nodes": ["alpha"]}})
     (down, _) = effects({"g0": {}}, new)
@@ -172,3 +153,51 @@ def test_only_services_that_read_a_setting_at_their_start_are_restarted() -> Non
         ("witness", ["failover_decider"]),
         ("alpha", ["failover_decider", "recovery"]),
     ]
+
+
+def _in_order(*names: str, **keys: Any) -> ClusterFile:
+    resources = {"db": SCRIPT, "app": replace(SCRIPT, **keys)}
+    return cluster(policies={"g0": {"resources": {name: resources[name] for name in names}}})
+
+
+def test_another_start_order_is_named_in_the_plan_and_in_the_event() -> None:
+    old, new = _in_order("db", "app"), _in_order("app", "db")
+    world = World(old)
+    world.run(20.0)
+    told = plan(old, new, foreseen(world, new))
+    assert told.differences == [Difference(key="groups.g0.resources", old="db, app", new="app, db")]
+    assert told.later == ["g0"]
+    applied = SimpleNamespace(number=2, digest="0" * 64, operator="ann", reason="")
+    assert difference(applied, old, new).changed == ["g0"]
+
+
+def test_no_later_change_is_promised_if_after_keeps_the_start_order() -> None:
+    old, new = _in_order("db", "app", after=["db"]), _in_order("app", "db", after=["db"])
+    world = World(old)
+    world.run(20.0)
+    assert plan(old, new, foreseen(world, new)).later == []
+
+
+def test_a_stale_copy_is_found_although_its_groups_were_sorted() -> None:
+    first = cluster(policies={"g0": {}, "g1": {}})
+    now = cluster(policies={"g0": {"max_moves": 7}, "g1": {}})
+    resorted = replace(first, groups=dict(reversed(first.groups.items())))
+    assert undone(now, {1: first}, resorted) == (1, ["groups.g0.max_moves"])
+
+
+@pytest.mark.parametrize(
+    ("edit", "promised"),
+    [
+        ({"max_moves": 7}, {}),
+        ({"resources": {"p": ProcessResource(command=["new"])}}, {"g0": True}),
+    ],
+)
+def test_the_next_try_of_a_broken_group_is_promised_only_for_other_resources(edit, promised):
+    old, new = cluster(policies={"g0": {}}), cluster(policies={"g0": edit})
+    world = World(old)
+    for host in world.hosts.values():
+        host.start_fails = True
+    world.run(20.0)
+    answer = foreseen(world, new)
+    assert answer["decisions"], "it is tried again"
+    assert plan(old, new, answer).promised == promised

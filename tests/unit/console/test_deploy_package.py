@@ -40,7 +40,7 @@ class Steps:
             self.installed = set(arguments[0]["wheels"])
 
 
-async def provided(driver, runs, python, *, state="", upgrade=False):
+async def provided(driver, runs, python, *, state="", upgrade=False, processor="x86_64", host=True):
     """The environment's name, and the wheels that were sent."""
     path = [str(RELEASES / runs)] if runs else []
     found = Found(
@@ -51,10 +51,11 @@ async def provided(driver, runs, python, *, state="", upgrade=False):
         broken=path if state == "broken" else [],
         other_python=path if state == "other_python" else [],
         python=python,
+        processor=processor,
     )
     place = Place("alpha", Steps(), found)
     await driver.require(place, upgrade=upgrade)
-    environment = await driver.provide(place, upgrade=upgrade, host=True)
+    environment = await driver.provide(place, upgrade=upgrade, host=host)
     return environment.removeprefix(f"{RELEASES}/"), place.remote.installed
 
 
@@ -62,6 +63,24 @@ async def test_a_blank_place_gets_the_wheels_for_its_own_python(packaged):
     name, sent = await provided(Systemd(None), "", "3.13")
     assert name == wheels.read(packaged)["release"] + "-host"
     assert sent == {f"holdfast-{OURS}-py3-none-any.whl", COMPILED["313"], STABLE}
+
+
+async def test_a_witness_gets_the_wheels_for_its_processor_and_a_host_those_for_all(packaged):
+    arm = "msgspec-1-cp313-cp313-manylinux2014_aarch64.manylinux_2_17_aarch64.whl"
+    (packaged / arm).write_text(arm)
+    _, sent = await provided(Systemd(None), "", "3.13", processor="aarch64", host=False)
+    assert sent == {f"holdfast-{OURS}-py3-none-any.whl", arm}
+    _, sent = await provided(Systemd(None), "", "3.13")
+    assert {arm, COMPILED["313"]} < sent
+
+
+@pytest.mark.parametrize(
+    ("processor", "cure"), [("aarch64", "deb or rpm"), ("32-bit x86_64", "64-bit system")]
+)
+async def test_wheels_for_another_processor_are_refused(packaged, processor, cure):
+    with pytest.raises(HoldfastError, match=f"{processor}, and the wheels are for x86_64") as error:
+        await provided(Systemd(None), "", "3.13", processor=processor)
+    assert cure in error.value.cure
 
 
 @pytest.mark.parametrize("state", ["broken", "other_python"])

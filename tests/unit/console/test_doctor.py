@@ -9,23 +9,28 @@ import time
 from importlib import resources
 from pathlib import Path
 
+import msgspec
 import pytest
+from docs.generate.doctor import with_table
 
 from holdfast.client.findings import Finding
-from holdfast.config import ClusterFile, examination
+from holdfast.config import ClusterFile, examination, machines
 from holdfast.config.load import understood
 from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
 from holdfast.console.doctor import checks, machine_checks
 from holdfast.console.doctor.collecting import OLDER
-from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running
+from holdfast.console.doctor.evidence import Evidence, Examined, Running
 from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
+from holdfast.keys.clocks import Clock
 from holdfast.local import facts, knocks
 from holdfast.local.facts import Facts, Plan, System
+from holdfast.local.reboot import RebootCheck
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus, MarkStatus, StatusReply, Tried
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
+from tests.support.documents import DOCS
 
 IPMI = '{ agent = "fence_ipmilan", level = 1, options = { ip = "10.0.9.1" } }'
 OUTLET = '{ agent = "fence_apc_snmp", level = 2, plug = "4", options = { ip = "10.0.9.20" } }'
@@ -164,7 +169,7 @@ def test_a_watchdog_that_is_not_there_fails(tmp_path):
     has(lines("watchdog", examined={"alpha": found}), "fail alpha: there is no /dev/watchdog")
 
 
-def test_units_that_are_not_enabled_are_found(tmp_path):
+def test_units_that_are_not_enabled_are_found(tmp_path, monkeypatch):
     if shutil.which("systemctl") is None:
         pytest.skip("there is no systemctl (Debian: systemd)")
     shipped = Path(str(resources.files("holdfast.console.deploy"))) / "systemd"
@@ -181,6 +186,9 @@ def test_units_that_are_not_enabled_are_found(tmp_path):
     services = ("failover_decider", "storage_replication", "monitor", "recovery", "notifier")
     examined = after("enable", "holdfast-bus", *(f"holdfast@{one}" for one in services))
     has(lines("boot", examined=examined), "pass alpha,beta,witness")
+    monkeypatch.setenv("INVOCATION_ID", "1")
+    probe = RebootCheck(Path("/var/lib/holdfast"), tmp_path)
+    assert probe.problem(host=True, notifies=True) == ""
     has(lines("notify", examined=examined, cluster=cluster(more=MAIL)), "pass")
 
     examined = after("disable", "holdfast@recovery", "holdfast@notifier")
@@ -189,6 +197,17 @@ def test_units_that_are_not_enabled_are_found(tmp_path):
     has(lines("boot", examined=examined), failed, "pass witness")
     has(lines("notify", examined=examined, cluster=cluster(more=MAIL)), "fail : no place starts")
     assert facts.system(Plan(state=str(tmp_path / "of-up")), tmp_path).installed == ""
+
+    assert probe.problem(host=True, notifies=False).endswith(cure)
+    assert probe.problem(host=False, notifies=True).startswith("holdfast@notifier would not")
+    assert probe.problem(host=False, notifies=False) == ""
+    assert RebootCheck(tmp_path / "of-up", tmp_path).problem(host=True, notifies=True) == ""
+    after("enable", "holdfast@recovery")
+    assert probe.problem(host=True, notifies=False) == ""
+    after("mask", "holdfast@recovery")
+    assert "`systemctl unmask`" in probe.problem(host=True, notifies=False)
+    monkeypatch.delenv("INVOCATION_ID")
+    assert probe.problem(host=True, notifies=False) == "", "another supervisor starts it"
 
 
 def denial(age: float, name: str) -> str:
@@ -199,9 +218,6 @@ def denial(age: float, name: str) -> str:
 
 
 APPARMOR = {"sys/module/apparmor/parameters/enabled": "Y\n"}
-DEBIAN = APPARMOR | {"etc/apparmor.d/abstractions/libvirt-qemu": ""}
-LIBVIRT = DEBIAN | {"sys/kernel/security/apparmor/features/network/af_unix": "yes\n"}
-LOCAL_RULES = "etc/apparmor.d/local/abstractions/libvirt-qemu"
 PROFILES, AUDIT = "sys/kernel/security/apparmor/profiles", "var/log/audit/audit.log"
 PERMISSIVE = {"sys/fs/selinux/enforce": "0"}
 
@@ -215,17 +231,12 @@ PERMISSIVE = {"sys/fs/selinux/enforce": "0"}
         (PERMISSIVE | {AUDIT: denial(5, "nats-server")}, "warn alpha: denied within"),
         (APPARMOR | {PROFILES: "docker-default (enforce)\nholdfast (complain)\n"}, "pass"),
         (APPARMOR | {PROFILES: "/opt/holdfast/bin/python (enforce)\n"}, "warn alpha: AppArmor"),
-        (LIBVIRT | {LOCAL_RULES: "# /run/holdfast-*.sock rw,\n"}, "warn alpha: no rule lets"),
-        (LIBVIRT | {LOCAL_RULES: "  /run/holdfast-*.sock rw,\n"}, "pass"),
-        (LIBVIRT | {LOCAL_RULES: "@{run}/holdfast-* rw,\n"}, "pass"),
-        (LIBVIRT | {LOCAL_RULES: "/run/holdfast-disk.sock rw,\n"}, "warn alpha: no rule lets"),
-        (DEBIAN, "pass"),
     ],
 )
 def test_selinux_and_apparmor(tmp_path, files, expected):
     write(tmp_path, files)
     examined = {"alpha": place(security=facts.security(tmp_path))}
-    has(lines("security", examined=examined, cluster=cluster(more=GUEST)), expected)
+    has(lines("security", examined=examined), expected)
 
 
 @pytest.mark.parametrize(
@@ -238,6 +249,8 @@ def test_selinux_and_apparmor(tmp_path, files, expected):
         ("/dev/sdb", 'global_filter=["r|sdb|","a|.*|"]', ["warn"]),
         ("/dev/sdb", "use_devicesfile=1", []),
         ("/dev/sdb", "", []),
+        ("/dev/sdb", None, ["skip"]),
+        ("/srv/d", None, []),
         ("/dev/host/copy", "use_devicesfile=0", []),
         ("/srv/d", "use_devicesfile=0", []),
     ],
@@ -262,6 +275,8 @@ def test_lvm_must_ignore_the_disk_of_a_guests_copy(path, settings, expected):
 )
 def test_fence_devices_that_share_the_power_of_their_host(alpha, expected):
     has(lines("power", cluster=cluster(alpha))[:1], expected)
+    noted = ["lose power" in risk for risk in machines.power_risks(cluster(alpha), "alpha")]
+    assert noted == ([True] if "its fence" in expected else [])
 
 
 @pytest.mark.parametrize(
@@ -270,8 +285,9 @@ def test_fence_devices_that_share_the_power_of_their_host(alpha, expected):
         ([(0.2, 0), (-0.3, 0), (0, 0)], "pass"),
         ([(3, 2.5), (0, 0), (0, 0)], "pass"),
         ([(0, 0), (-30, 0), (0, 0)], "warn beta: its clock is 30 s behind"),
-        ([(0, 0), (700, 0)], "fail beta: its clock is 700 s ahead"),
-        ([(700, 0), (700, 0), (700, 0)], "fail : the clock of this machine is 700 s behind"),
+        ([(0, 0), (700, 0)], "fail beta: its clock is 12 min ahead"),
+        ([(0, 0), (301, 0), (0, 0)], "fail beta: its clock is 5 min ahead"),
+        ([(700, 0), (700, 0), (700, 0)], "fail : the clock of this machine is 12 min behind"),
     ],
 )
 def test_clocks_are_blamed_only_beyond_the_error_of_the_reading(clocks, expected):
@@ -318,6 +334,21 @@ def test_an_older_place_is_skipped_with_the_cure():
     mixed = {"examined": {"alpha": place(system=System("1"))}, "unexamined": {"beta": OLDER}}
     has(lines("places", **mixed), "skip beta: it is alive", "pass alpha")
     has(lines("versions", **mixed), "warn : Holdfast differs: 1 on alpha; an older one on beta")
+
+
+def test_a_fact_that_an_older_place_lacks_is_skipped():
+    older = msgspec.json.decode('{"system": {"installed": "systemd"}}', type=Facts)
+    examined = {"alpha": place(system=older.system), "beta": place(keys=3)}
+    guest = cluster(more=GUEST.replace("/srv/d", "/dev/sdb"))
+    has(lines("lvm", examined=examined, cluster=guest), "skip alpha: its version", "skip beta")
+    has(lines("versions", examined=examined), "skip alpha: its version")
+    has(lines("keys", examined=examined), "pass beta", "skip alpha")
+
+
+def test_each_check_says_how_its_findings_are_told_unasked():
+    assert [name for name, row in checks.CHECKS.items() if not (row.told_by or row.otherwise)] == []
+    page = (DOCS / "doctor.md").read_text("utf-8")
+    assert page == with_table(page), "run `make generate`"
 
 
 def test_nobody_is_notified():

@@ -31,27 +31,29 @@ TREE = dict(commands.tree())
 READ = names("""
     agents, audit heads, audit replay, audit verify, backup, completion, config check, config diff,
     config history, config plan, config show, doctor, events, health, health explain, incidents,
-    keys list, maintenance list, notify list, notify test, operator list, rehearse, report, status,
-    try, volume export, volume list, volume snapshot list, volume status, web, web user, whatif, why
+    keys list, maintenance list, manual, notify list, notify test, operator list, rehearse, report,
+    status, try, volume export, volume list, volume snapshot list, volume status, web, web user,
+    whatif, why
 """)
 CHANGE_THIS_MACHINE = names("""
     bus-config, demo, down, host kill, host start, init, join, restore, up, volume attach,
     volume detach
 """)
 WAIT_FOR_REPLIES_ONLY = names("""
-    ack, audit acknowledge, fence allow, keys admit, keys revoke, operator add, operator remove,
-    volume clients, volume fallback, volume resolve, volume snapshot delete
+    ack, audit acknowledge, fence allow, group sync, keys admit, keys revoke, operator add,
+    operator remove, volume clients, volume fallback, volume resolve, volume snapshot delete
 """)
 ACT_EACH_TIME = names("""
     ack, keys rotate, replace, volume fallback, volume repair, volume restore,
     volume snapshot create
 """)
-NEED_A_LOSS = names("fence allow, fence confirm, rebuild, rescue")
-"""The tests of a lost host and of disasters repeat these."""
+NEED_A_LOSS = names("fence allow, fence confirm, group sync, rebuild, rescue")
+"""The tests of a lost host, of disasters and of an ordinary week repeat these."""
 ARGUMENTS = {
     "agents": "none",
     "completion": "no-shell",
     "demo": "--folder .",
+    "manual": "no-page",
     "volume clients": "add x",
     "volume detach": "x --at file",
     "volume members": "add x x",

@@ -32,7 +32,7 @@ async def test_readers_share_a_question_but_none_that_was_sent_before_them():
     early = asyncio.create_task(read_status(leader, wait=0))
     await leader.asked.wait()
     leader.put("g0", owner="beta")
-    late = await asyncio.gather(*(read_status(leader) for _ in range(20)))
+    late = await asyncio.gather(*(read_status(leader, wait=0) for _ in range(20)))
     assert (await early).groups[0].owner == "alpha"
     assert {one.groups[0].owner for one in late} == {"beta"}
     assert leader.questions == 2

@@ -3,7 +3,7 @@
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from holdfast.console.protect import crontabs, jobs
+from holdfast.kinds.systemd import crontabs, jobs
 
 BLANKS = st.text(" \t", min_size=1, max_size=3)
 FIELD = st.sampled_from(["*", "*/5", "1-5", "0,30", "7"])
@@ -57,7 +57,7 @@ def test_jobs_are_named_with_their_reason_and_without_their_command(tmp_path):
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755 if text.startswith("#!") else 0o644)
     service = ["db.service"], ["dba", "root"], ["/var/lib/data"], ["/etc/cron.daily/packaged"]
-    assert list(jobs.sentences(jobs.cron_jobs(tmp_path), *service)) == [
+    assert [found.phrase for found in jobs.belonging(jobs.cron_jobs(tmp_path), *service)] == [
         "the cron job in line 2 of /etc/crontab names /var/lib/data",
         "the cron job in line 1 of /etc/cron.d/script names db.service",
         "the cron job in line 2 of /var/spool/cron/crontabs/dba runs as dba",

@@ -9,7 +9,7 @@ from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from holdfast.console.config import versions
-from holdfast.console.protect import host_names, idle_data, plan_text, result
+from holdfast.console.protect import idle_data, plan_text, result
 from holdfast.console.protect.draft import appended, with_keys
 from holdfast.console.protect.observation import of_the_system
 from holdfast.kinds.adoptable import stays_behind, with_command
@@ -29,7 +29,7 @@ PROTECTED = appended(FILE, DRAFT.section())
     ],
 )
 def test_data_is_named_after_the_host_if_it_has_its_name_as_a_word(name, depends):
-    assert host_names.is_named_after("db.example.org", name) == depends
+    assert written.is_named_after("db.example.org", name) == depends
 
 
 @seed(1)
@@ -101,11 +101,11 @@ def test_the_command_of_a_finding_keeps_a_name_as_text():
 def test_a_new_key_needs_the_new_version_everywhere():
     new = with_keys(PROTECTED.text, "db", {"host_name": "alpha"}, "db-1")
     assert new.text.startswith(FILE.rstrip())
-    assert versions.first_used(PROTECTED.cluster, new.cluster) == ["host_name"]
+    assert versions.first_used(PROTECTED.text, new.text) == ["resources[systemd].host_name"]
 
 
 def test_the_result_says_that_nobody_would_be_told():
-    clients, moved, checked, told = result.summary(DRAFT, PROTECTED.cluster, [], "")
-    assert ("10.0.0.11" in clients, moved) == (True, "moved: no data")
+    moved, checked, told = result.summary(DRAFT, PROTECTED.cluster, [], "")
+    assert moved == "moved: no data"
     assert checked.endswith("tcp on port 5432")
-    assert told.startswith("told of a failure: nobody")
+    assert told.startswith("alerts go to: nobody")

@@ -6,18 +6,20 @@ import msgspec
 import pytest
 
 from holdfast.console.disaster import rebuild_plan, sources
-from holdfast.console.disaster.survivors import Machines, Survivor
+from holdfast.console.disaster.survivors import Survivor
 from holdfast.errors import HoldfastError
 from holdfast.rescue.mark import MARK, Mark, Rescue
 from tests.unit.shared.config.test_volume_changes import TEXT, cluster
 
 
-def survivor(node, *, rescued=False, in_sync=False, **superblock):
+def survivor(node, *, rescued=False, in_sync=False, known=None, **superblock):
     fields = {"uuid": "u", "member": node, "size": 4096, "epoch": 5} | superblock
     files = {
         "superblock": f"checksum\n{json.dumps(fields)}",
         "instance": f"id-{node}",
-        "last_known.json": json.dumps({"instance": f"id-{node}", "in_sync": in_sync}),
+        "last_known.json": json.dumps(
+            {"instance": f"id-{node}", "in_sync": in_sync, "unshared": {}} | (known or {})
+        ),
     }
     state = {f"storage_replication/data/{name}": text for name, text in files.items()}
     if rescued:
@@ -75,7 +77,48 @@ def test_a_stored_plan_is_followed_only_if_the_command_asks_for_nothing_else():
     assert not plan.agrees_with({}, [], ["beta"])
 
 
-def test_new_records_are_refused_while_a_voter_has_no_machine():
-    rebuild_plan.require_all_voters(TEXT, Machines({}, blank=["alpha"], absent=[]))
-    with pytest.raises(HoldfastError, match="need every voter"):
-        rebuild_plan.require_all_voters(TEXT, Machines({}, blank=[], absent=["alpha"]))
+def wrote_without(member, size):
+    times = {"since": "2027-01-01T10:00:00Z", "until": "2027-01-01T10:05:00Z"}
+    return {"unshared": {member: times | {"size": size}}}
+
+
+def test_the_operator_names_a_side_when_both_have_written():
+    found = both(
+        {"primary": "alpha", "known": wrote_without("beta", 3 << 20)},
+        {"rescued": True, "known": wrote_without("alpha", 5 << 20)},
+    )
+    with pytest.raises(HoldfastError, match=r"alpha has about 3.0 MiB.*beta has about 5.0") as told:
+        sources.choose(cluster(), found, [])
+    assert "to keep alpha's data: holdfast rebuild --discard beta" in told.value.cure
+    assert "to keep beta's data: holdfast rebuild --discard alpha" in told.value.cure
+    assert sources.choose(cluster(), found, ["alpha"]) == {"data": "beta"}
+    assert sources.choose(cluster(), found, ["beta"]) == {"data": "alpha"}
+
+
+def test_a_former_primary_of_an_earlier_version_may_have_written():
+    found = both({"primary": "alpha", "known": {"unshared": None}}, {"rescued": True})
+    with pytest.raises(HoldfastError, match="alpha may have writes of its own"):
+        sources.choose(cluster(), found, [])
+
+
+@pytest.mark.parametrize(
+    ("primary", "source_knows", "lags"),
+    [("beta", "10:05", True), ("alpha", "10:05", False), ("beta", "09:00", False)],
+)
+def test_only_a_copy_that_has_followed_the_source_is_known_to_lag(primary, source_knows, lags):
+    found = both(
+        {"primary": primary, "known": {"complete_at": {"alpha": "10:00"}}},
+        {"primary": "beta", "known": {"complete_at": {"alpha": source_knows}}},
+    )
+    assert sources.lagging(cluster(), found, {"data": "beta"}) == ["data"] * lags
+
+
+def test_a_group_has_run_where_its_epoch_is_highest():
+    found = both({}, {})
+    for node, epoch in (("alpha", 4), ("beta", 3)):
+        journal = {"group": "db", "epoch": epoch, "phase": "active"}
+        found[node].found["state"]["recovery/groups/db.json"] = json.dumps(journal)
+    assert sources.running(cluster(), found) == {"db": "alpha"}
+    found["beta"] = survivor("beta", rescued=True)
+    assert sources.running(cluster(), found) == {"db": "beta"}
+    assert sources.running(cluster(), both({}, {})) == {}

@@ -16,9 +16,10 @@ from holdfast.storage_replication.core.pulse import pulse
 from holdfast.structs import replace
 from holdfast.wire.images import Snapshot, SnapshotsReply
 from holdfast.wire.volumes import Comparing
+from tests.support.clocks import CLOCKS
 from tests.support.restores import manifest_of
 from tests.unit.failover_decider.test_copies import NOW, cluster, copy, state
-from tests.unit.storage_replication.test_catch_up import AT, STATE, led
+from tests.unit.storage_replication.test_catch_up import STATE, led
 from tests.unit.storage_replication.test_restore import marked
 
 COMMAND = marked().restoring.command
@@ -30,7 +31,7 @@ def of_record(record):
     class Copy:
         volume, node = "v", "a"
 
-    return pulse(Copy, record, STATE, "", AT)
+    return pulse(Copy, record, STATE, "", CLOCKS)
 
 
 MARKED = of_record(marked(node="alpha"))

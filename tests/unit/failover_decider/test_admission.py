@@ -6,9 +6,12 @@ from typing import Any
 import msgspec
 import pytest
 
+from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.console.commands.config_check import check
+from holdfast.console.deploy.steps import judge_fencing
 from holdfast.events.ownership import DecisionRefused
+from holdfast.failover_decider.core.requests.configuration import objection
 from holdfast.ownership import Phase
 from holdfast.wire import Begun
 from tests.support.decider_world import World, cluster
@@ -119,3 +122,33 @@ def test_the_check_of_a_file_warns_or_refuses(
     problems = [problem["problem"] for problem in said["problems"]]
     enforce = "enforce" in admission
     assert (code, problems) == ((2, said["weaknesses"]) if enforce else (0, []))
+
+
+def with_distant_host(tmp_path: Path) -> Path:
+    """Write a file that 1.0.0 accepted, because it took the distant host for a target."""
+    far = '[nodes.far]\naddress = "10.0.0.4"\ndistant = true\n'
+    groups = "".join(GROUP.format(name=name) for name in ("one", "two"))
+    text = FILE.format(admission='admission = "enforce"') + far
+    file = tmp_path / "cluster.toml"
+    file.write_text(text + groups.replace('"b"]', '"b", "far"]'))
+    return file
+
+
+def test_a_distant_host_is_no_target_but_the_file_can_still_be_installed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert check(with_distant_host(tmp_path), json=True) == 2
+    output = capsys.readouterr().out
+    assert "far: it is at another site" in output
+    judge_fencing(output, tmp_path, "")
+
+
+def test_a_weak_file_in_use_loads_and_can_be_changed_but_not_made_weaker(tmp_path: Path) -> None:
+    file = with_distant_host(tmp_path)
+    in_use, text = load(file), file.read_text()
+    world = world_of(cluster())
+    state = msgspec.structs.replace(world.deciders[world.leader() or ""], groups={})
+    file.write_text(text.replace("load = 3", "load = 4"))
+    assert objection(state, in_use, load(file)) == ""
+    file.write_text(text + GROUP.format(name="three"))
+    assert "three has no place" in objection(state, in_use, load(file))

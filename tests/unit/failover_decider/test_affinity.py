@@ -1,6 +1,7 @@
 """Affinity, anti-affinity, capacity and dependencies, on virtual time."""
 
 import pytest
+from msgspec import UNSET
 
 from holdfast.events import Health
 from holdfast.events.health import HealthSignal
@@ -13,6 +14,7 @@ from holdfast.events.ownership import (
 )
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import Tick, Write
+from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
@@ -121,6 +123,43 @@ def test_a_lost_host_takes_its_groups_over_together() -> None:
     placed = owners(world)
     assert placed["g0"] == placed["g1"] != "alpha"
     assert phases(world) == {Phase.ACTIVE}
+
+
+NARROW_FOLLOWER = {"g0": {"together_with": ["g1"], "nodes": ["alpha", "delta"]}, "g1": {}}
+
+
+def test_a_group_fails_over_to_a_node_that_its_follower_can_use() -> None:
+    world = world_of(nodes=THREE, policies=NARROW_FOLLOWER)
+    world.kill("alpha")
+    world.run(15.0)
+    assert owners(world) == {"g0": "delta", "g1": "delta"}
+    made = [d for d in world.emitted(DecisionMade) if d.group == "g1"][-1]
+    assert "placed with it: g0" in made.alternatives[-1].rejected_because
+
+
+def test_a_switchover_without_a_target_goes_where_the_follower_can_follow() -> None:
+    world = world_of(nodes=THREE, policies=NARROW_FOLLOWER)
+    assert isinstance(world.ask("switchover", group="g1"), Begun)
+    world.run(15.0)
+    assert owners(world) == {"g0": "delta", "g1": "delta"}
+
+
+def test_no_room_is_kept_for_a_group_whose_requirement_fails_to_start() -> None:
+    policies = {"g0": {"load": 4, "requires": ["g2"]}, "g1": {"load": 4}, "g2": {}}
+    world = world_of(policies=policies, of_nodes={"beta": {"capacity": 4}})
+    world.hosts["beta"].start_fails = True
+    world.kill("alpha")
+    world.run(20.0)
+    assert "g1" in starts(world, world.now - 20.0)
+
+
+def test_the_state_of_an_earlier_version_places_each_group_by_itself() -> None:
+    world = world_of(nodes=THREE, policies=NARROW_FOLLOWER)
+    state = world.deciders[world.leader() or ""]
+    assert state is not None
+    here = [state.nodes["alpha"].boot or ""]
+    assert choose(state, "g1", world.now, here).target == "delta"
+    assert choose(replace(state, rules_of_1_1=UNSET), "g1", world.now, here).target == "beta"
 
 
 # --- dependencies ---------------------------------------------------------------------------

@@ -12,7 +12,6 @@ from holdfast.config.load import load
 from holdfast.config.model import FenceDevice
 from holdfast.console.commands import config_check
 from holdfast.console.commands.init import init
-from holdfast.console.config import versions
 from holdfast.console.config.explain import facts
 from holdfast.console.deploy.flags import Fencing, Layout
 from holdfast.errors import HoldfastError
@@ -92,11 +91,6 @@ def test_a_device_that_changes_during_its_check_is_asked_again_at_once():
     world.feed("alpha", Configured(accepted, 1, [], ["alpha"]))
     world.run(FIRST)
     assert checked().problem == ""
-
-
-def test_the_key_needs_every_place_to_know_it():
-    new = changed(cluster(), alpha={"fence": [replace(SBD, accept_unproven_off=True)]})
-    assert versions.first_used(cluster(), new) == ["accept_unproven_off"]
 
 
 def test_init_and_config_check_warn_unless_the_flag_accepts_the_risk(tmp_path, capsys):

@@ -17,6 +17,7 @@ from holdfast.failover_decider.shell.admin import _tried
 from holdfast.failover_decider.status.reply import status
 from holdfast.notifier.core.notifications import notable
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.prose import MAX_REASON
 from holdfast.structs import replace
 from holdfast.wire import Begun, Order, OrderReply, PreflightReply, WatchdogReport
 from tests.support.decider_world import cluster
@@ -242,7 +243,7 @@ def test_without_a_copy_in_sync_the_command_accepts_the_loss_and_says_so() -> No
 
 def test_a_long_reason_does_not_push_the_command_out() -> None:
     text = cures.explained("x" * 2000, cures.Cure("run", "holdfast start g"))
-    assert len(text) == cures.MAX_REASON
+    assert len(text) == MAX_REASON
     assert text.endswith("; run `holdfast start g`")
 
 

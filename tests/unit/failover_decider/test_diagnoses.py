@@ -5,6 +5,7 @@ import pytest
 
 from holdfast.config.check import problems
 from holdfast.config.model import ClusterFile
+from holdfast.events.fields import Layer
 from holdfast.events.health import CauseDiagnosed
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
 from holdfast.events.ownership import DecisionMade, DecisionRefused
@@ -215,3 +216,14 @@ def test_whatif_waits_for_the_boards_of_the_other_hosts_too() -> None:
     assert foretold(prediction) == [("g0", "host_failing", "switchover", "alpha", "beta")]
     world.run(23.0)
     assert decided(world, 0.0) == foretold(prediction)
+
+
+def test_a_precaution_waits_while_a_person_has_the_service_stopped():
+    world, about = running(), {"entity": RESOURCE, "layer": Layer.APPLICATION}
+    world.finds("alpha", "left-down", "degraded", **about)
+    world.finds("alpha", "smart-sda")
+    world.run(30.0)
+    assert moves(world) == []
+    world.finds("alpha", "left-down", "ok", **about)
+    world.run(10.0)
+    assert moves(world) == [("g0", "host_failing", "beta")]

@@ -92,7 +92,7 @@ def test_nothing_is_started_while_hands_that_may_run_it_are_not_heard() -> None:
     assert "epoch 0" in reason
     assert "alpha reports it as stopped at epoch 1" in reason
     assert "recovery on beta does not say" in reason
-    assert "failures.md" in reason
+    assert "holdfast manual failures" in reason
     nothing_was_touched(world, since)
     refused = world.ask("start", "alpha")
     assert isinstance(refused, Refused)

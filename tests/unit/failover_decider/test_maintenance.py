@@ -332,7 +332,7 @@ def test_a_new_leader_does_not_deny_a_maintenance_that_it_may_not_have_seen_yet(
     assert early.transient
     world.run(CATCHES_UP)
     late = world.maintain("node", "alpha", on=False)
-    assert late == Refused(reason="node alpha is not in maintenance")
+    assert late == Refused(reason="node alpha is not in maintenance", code="needless")
 
 
 def test_the_last_good_node_is_never_quarantined() -> None:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
+from holdfast.events.fields import Layer
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted
 from holdfast.events.severity import severity
@@ -152,6 +153,21 @@ def test_a_local_restart_is_told_with_its_incident(world: PublishingWorld) -> No
     world.run(STEADY)
     assert isinstance(world.of(*INCIDENTS)[-1], IncidentResolved)
     assert world.last["group/g0"] == replace(active, incident=None)
+
+
+@pytest.mark.parametrize(("probe", "state"), [("http-0", "failed"), ("paused", "degraded")])
+def test_an_incident_is_resolved_only_when_all_of_the_group_is_well(world, probe, state):
+    about = {"entity": "resource/g0/p", "layer": Layer.APPLICATION}
+    world.finds("alpha", probe, state, **about)
+    world.report("alpha", "recovering")
+    world.run(0.5)
+    world.report("alpha", "active")
+    world.run(4 * STEADY)
+    assert world.of(IncidentResolved) == []
+    world.finds("alpha", probe, "ok", **about)
+    world.run(STEADY + 2)
+    (resolved,) = world.of(IncidentResolved)
+    assert resolved.lasted > 3 * STEADY
 
 
 def test_a_program_that_ends_after_each_start_is_one_incident(world: PublishingWorld) -> None:

@@ -13,6 +13,7 @@ from holdfast.events import Envelope
 from holdfast.events.chain import ChainHead, seal
 from holdfast.events.ownership import DecisionMade
 from holdfast.failover_decider.core.messages import Tick
+from holdfast.failover_decider.core.nodes import proofs
 from holdfast.failover_decider.core.rules import failures, verdicts
 from holdfast.failover_decider.inputs import files
 from holdfast.failover_decider.inputs import recorder as recording
@@ -23,8 +24,9 @@ from holdfast.failover_decider.inputs.journal import (
     SegmentWriter,
     segments_of,
 )
+from holdfast.failover_decider.replay import gist
 from holdfast.failover_decider.replay.public_record import compare
-from holdfast.failover_decider.replay.run import Replay, same
+from holdfast.failover_decider.replay.run import Replay
 from tests.simulation.simulator import decider as simulated
 from tests.simulation.simulator.run import run
 from tests.support import decider_world
@@ -59,23 +61,40 @@ async def test_whatever_happens_a_replay_is_exact(seed: int, tmp_path: Path) -> 
     assert result.events > 20
     for name, replay in replays.items():
         assert replay.same, (name, [s.first for s in replay.segments if s.first])
+        assert not any(segment.reworded for segment in replay.segments), name
         assert replay.readable, [s.problem for s in replay.segments]
 
 
+def emitted(event, **changed):
+    data = {"group": "web", "rule": "a", "target": "beta", "epoch": 2, "reason": "it is dead"}
+    return ["Emit", event, {"id": "1", "data": data | changed}]
+
+
 @pytest.mark.parametrize(
-    ("replayed_data", "equal"),
+    ("added", "changed", "equal"),
     [
-        ({"rule": "a", "measured": {}, "command": "", "again": False, "node": None}, True),
-        ({"rule": "a", "measured": {}, "command": "holdfast start web"}, False),
-        ({"rule": "a", "measured": {"load": 0}}, False),
-        ({"rule": "b", "measured": {}, "command": ""}, False),
-        ({"rule": "a"}, False),
+        ([], {"reason": "it does not answer", "command": "holdfast start web", "node": None}, True),
+        ([emitted("health_signal"), emitted("decision_refused", rule="waits")], {}, True),
+        ([], {"rule": "b"}, False),
+        ([], {"target": "gamma"}, False),
+        ([], {"target": None}, False),
+        ([], {"epoch": 3}, False),
+        ([emitted("decision_refused")], {}, False),
+        ([["RunFence", {"node": "alpha", "action": "off"}]], {}, False),
     ],
 )
-def test_only_an_added_field_that_is_empty_is_no_difference(replayed_data, equal):
-    recorded = ["Emit", {"data": {"rule": "a", "measured": {}}}]
-    assert same([recorded], [["Emit", {"data": replayed_data}]]) is equal
-    assert not same([recorded], [recorded, recorded])
+def test_rules_targets_epochs_and_fence_orders_are_compared(added, changed, equal):
+    then = gist.of_effects([emitted("decision_made")], {"web": "waits"})
+    now = gist.of_effects([emitted("decision_made", **changed), *added], {"web": "waits"})
+    assert (then == now) is equal
+
+
+async def test_an_improved_message_is_no_difference(tmp_path: Path) -> None:
+    await a_failover(tmp_path)
+    with patch.object(proofs, "detail", lambda *_: "its power is off"):
+        replay = replayed(tmp_path / "beta.1")
+    assert replay.same
+    assert any(segment.reworded for segment in replay.segments)
 
 
 async def test_segments_continue_each_other_and_the_oldest_make_room(tmp_path: Path) -> None:

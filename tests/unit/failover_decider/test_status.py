@@ -16,6 +16,20 @@ def seen(world: World) -> StatusReply:
     return status(leader, world.now)
 
 
+def test_the_maintenance_of_a_removed_group_is_not_shown() -> None:
+    world = World(cluster(groups=2))
+    world.run(20.0)
+    world.ask("stop", group="g1")
+    for group in ("g0", "g1"):
+        world.run(5.0)
+        world.maintain("group", group)
+    world.run(1.0)
+    assert [mark.name for mark in seen(world).marks] == ["g0", "g1"]
+    world.configure(cluster(groups=1))
+    world.run(1.0)
+    assert [mark.name for mark in seen(world).marks] == ["g0"]
+
+
 def test_a_lost_node_holds_no_lease_says_nothing_and_its_copy_misses_what_is_written() -> None:
     world = World(cluster())
     world.run(15.0)

@@ -15,12 +15,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from holdfast.config.volumes import DirectoryVolume
 from holdfast.events.fields import Health
 from holdfast.findings.finding import Finding
 from holdfast.local import machine, mounts
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.stalls import Activity, Device, Stalls, activities
-from holdfast.monitor.shell.probes import network, space
+from holdfast.monitor.shell.probes import disk, network, space
 from holdfast.monitor.shell.probes.base import Probe, Unsupported, host_subject
 from holdfast.monitor.shell.probes.inspecting import InspectingProbe
 from holdfast.monitor.shell.probes.kernel import KernelLogProbe
@@ -28,6 +29,7 @@ from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.steal import StealProbe
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.probes import ProbeName
+from holdfast.structs import replace
 from tests.support.decider_world import cluster
 from tests.support.waiting import until
 
@@ -79,13 +81,28 @@ async def test_a_new_cluster_file_ends_the_findings_of_the_replaced_probes() -> 
     seen: list[Observation] = []
     supervisor = Supervisor(seen.append, lambda _: [], lambda *_: None, print)
     subject = host_subject("a", ProbeName.SPACE)
-    tasks = supervisor.start(
-        [InspectingProbe(subject=subject, inspect=inspect, interval=600, deadline=60)]
-    )
+    probes = [InspectingProbe(subject=subject, inspect=inspect, interval=600, deadline=60)]
+    tasks = supervisor.start(probes)
     await until(lambda: bool(seen))
-    supervisor.retire(tasks)
+    supervisor.retire(tasks, probes)
     await supervisor.stop()
     assert states(seen, "space-/var") == [Health.DEGRADED, Health.OK]
+
+
+async def test_the_finding_about_a_removed_volume_ends_and_that_of_another_stays(tmp_path) -> None:
+    def probes(*names: str):
+        volumes = {name: DirectoryVolume(path=str(tmp_path)) for name in names}
+        always_full = replace(cluster().monitor, disk_free_degraded=100.0)
+        return disk.probes("a", replace(cluster(), volumes=volumes, monitor=always_full), tmp_path)
+
+    seen: list[Observation] = []
+    supervisor = Supervisor(seen.append, lambda _: [], lambda *_: None, print)
+    tasks = supervisor.start(probes("old", "kept"))
+    await until(lambda: len({found.subject.entity for found in seen}) == 3)
+    supervisor.retire(tasks, probes("kept"))
+    await supervisor.stop()
+    latest = {found.subject.entity: found.state for found in seen}
+    assert (latest["volume/old"], latest["volume/kept"]) == (Health.OK, Health.DEGRADED)
 
 
 async def test_steal_is_a_share_of_all_time_and_unsupported_where_none_is_counted(

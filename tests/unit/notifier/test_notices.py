@@ -19,6 +19,7 @@ from holdfast.events.policies import MaintenanceBegan, MaintenanceEnded, Scope
 from holdfast.events.standings import NodeState, VolumeState
 from holdfast.events.storage import VolumeLossAccepted, VolumeReleased, VolumeResyncStarted
 from holdfast.events.system import ChannelState, NotificationSent, ServiceStopped
+from holdfast.kinds.section import TcpCheck
 from holdfast.notifier.core import schedule
 from holdfast.notifier.core.learning import learn
 from holdfast.telemetry.spans import trace_id
@@ -104,7 +105,7 @@ def stages(people: Listener) -> list[str]:
 
 
 def shown(people: Listener) -> list[Any]:
-    return schedule.open_troubles(people.known, people.cluster, people.now)
+    return schedule.open_troubles(people.known, people.cluster, people.time())
 
 
 @pytest.mark.parametrize("takeovers", [False, True])
@@ -286,15 +287,14 @@ def test_a_silent_voter_ends_when_a_new_leader_no_longer_reports_it(people: List
 def test_what_a_deposed_leader_saw_while_it_was_cut_off_is_not_told(people: Listener) -> None:
     people.hear(LeaderElected(leader="gamma", term=1, votes=[], proof=""))
     people.wait(100)
-    cut_off = people.now
     people.wait(5)
     elected = LeaderElected(leader="alpha", term=2, votes=[], proof="")
     people.hear(elected, source="/test/alpha/failover_decider")
-    healed, people.now = people.now + HOUR, cut_off
+    people.wait(HOUR, step=60)
+    people.place, people.ahead["gamma"] = "alpha", -HOUR - 5  # its events waited in its spool
     host(people, "beta", "suspected")
     signal(people, "beta", "vote", Health.FAILED, Layer.NETWORK)
     down(people, people.mint(), CONFIRM)
-    people.now = healed
     people.wait(60)
     assert people.titles() == []
 
@@ -389,6 +389,33 @@ def test_a_dead_channel_is_told_to_the_others_until_it_is_removed(people: Listen
         "ended: hook is no longer in the configuration",
     ]
     assert [one.not_to for one in people.told] == [["hook"], ["hook"]]
+
+
+@pytest.mark.parametrize("removed", ["resource", "check"])
+def test_the_trouble_of_a_removed_resource_or_check_ends(people: Listener, removed: str) -> None:
+    def with_resources(resources):
+        group = msgspec.structs.replace(FILE.groups["web"], resources=resources)
+        return msgspec.structs.replace(FILE, groups={"web": group})
+
+    name, plain = next(iter(FILE.groups["web"].resources.items()))
+    checked = msgspec.structs.replace(plain, checks=[TcpCheck(host="127.0.0.1", port=80)])
+    people.cluster = with_resources({name: checked})
+    unsure = HealthSignal(
+        layer=Layer.APPLICATION,
+        node="alpha",
+        observer="alpha",
+        probe="tcp-1",
+        state=Health.UNKNOWN,
+        previous=Health.OK,
+        reason="r",
+    )
+    people.hear(unsure, f"resource/web/{name}")
+    people.wait(HOUR, step=10)
+    assert schedule.open_troubles(people.known, people.cluster, people.now)
+    people.cluster = with_resources({name if removed == "check" else "other": plain})
+    people.wait(60)
+    assert not schedule.open_troubles(people.known, people.cluster, people.now)
+    assert people.titles()[-1].endswith(f"web/{name} is no longer in the configuration")
 
 
 def test_news_of_one_kind_is_one_message_without_an_end(people: Listener) -> None:

@@ -42,7 +42,6 @@ class Notifier:
             Delivered(folder / "mail.delivered"),
             lambda data, _: self.said.append(data),
             wait=lambda _: 0.01,
-            age=lambda _: 0.0,
             limit=limit,
         )
 

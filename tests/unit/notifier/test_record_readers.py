@@ -1,5 +1,6 @@
 """The record is fetched once for its two readers."""
 
+import json
 from types import SimpleNamespace
 
 import pytest
@@ -38,3 +39,12 @@ async def test_a_number_of_another_or_a_shortened_stream_is_fetched(stream):
     await stream.record.catch_up()
     await stream.record.again("one", 3)
     assert stream.fetched == [1, 2, 3, 2, 3]
+
+
+@pytest.mark.parametrize(("stamp", "abandoned"), [({"rebuilt_at": 0}, ["told"]), ({}, [])])
+def test_a_rebuild_ends_what_people_were_told_and_an_upgrade_does_not(tmp_path, stamp, abandoned):
+    saved = {"known": {"began": 0.0}, "stream": "one", "cut_off": "told"} | stamp
+    (tmp_path / "f").write_text(json.dumps(saved))
+    loaded = record.Record(None, tmp_path / "f", dict, rebuilt_at=100_000).saved
+    assert (loaded.abandoned, loaded.rebuilt_at) == (abandoned, 100_000)
+    assert bool(loaded.cut_off) == bool(loaded.stream) == (not abandoned)

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from holdfast.codes import Code
 from holdfast.events import Health
 from holdfast.events.hands import (
     GroupStopped,
@@ -15,7 +16,6 @@ from holdfast.events.hands import (
     ResourceStarted,
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
-from holdfast.probes import ASKS_FOR_RESTART
 from holdfast.recovery.core.messages import ActionDone, LeaseEnded, OrderReceived, Spawned
 from holdfast.recovery.core.restart import PLANNED_FOR, as_planned
 from holdfast.recovery.core.resume import LEASE_PASSED
@@ -304,7 +304,7 @@ def test_a_failing_restart_is_an_attempt_and_waits_longer() -> None:
 
 
 def test_a_requested_restart_is_planned_until_it_fails_or_is_overdue(active):
-    active.signal("web", "sig", probe="folders", reason=ASKS_FOR_RESTART)
+    active.signal("web", "sig", probe="folders", code=Code.RESTART_ASKED)
     assert active.last(RecoveryStarted).cause == "sig"
     assert as_planned(active.state, active.now)
     assert not as_planned(active.state, active.now + PLANNED_FOR)
@@ -315,7 +315,7 @@ def test_a_requested_restart_is_planned_until_it_fails_or_is_overdue(active):
 
 
 def test_no_check_can_call_its_failure_planned(active):
-    active.signal("web", "sig", reason=ASKS_FOR_RESTART)
+    active.signal("web", "sig", code=Code.RESTART_ASKED)
     assert active.phase == "recovering"
     assert not as_planned(active.state, active.now)
 

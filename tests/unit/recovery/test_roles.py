@@ -8,10 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.recovery.shell import role_endpoint
-from holdfast.recovery.shell.role_endpoint import answer
+from holdfast.recovery.shell.role_endpoint import Standing, answer
 from holdfast.recovery.shell.roles import RoleCommands
-from tests.support.nats import free_ports
 from tests.support.waiting import until
 
 STATES = {"web": "active", "db": "recovering"}
@@ -48,31 +46,20 @@ def test_only_a_request_for_an_active_group_is_answered_with_200(request: bytes)
     assert b" 200 " not in said.split(b"\r\n")[0] or b"/groups/web" in request
 
 
-async def test_it_answers_on_a_socket_and_hangs_for_nobody() -> None:
-    (port,) = free_ports(1)
-    serving = asyncio.create_task(
-        role_endpoint.serve(["127.0.0.1"], port, "one", lambda: STATES), name="serve"
+@pytest.mark.parametrize(
+    ("now", "lives", "state"),
+    [
+        (10.1, False, "active"),
+        (15.9, True, "active"),
+        (11.0, False, "failed"),
+        (16.0, True, "stopping"),
+    ],
+)
+def test_without_recovery_active_needs_the_lease_and_the_processes(now, lives, state) -> None:
+    standing = Standing(
+        node="one", addresses=[], port=1, at=10, until=16, phases=STATES, instances={"web": ["7:1"]}
     )
-
-    async def ask() -> bytes:
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
-        writer.write(b"GET /groups/web HTTP/1.1\r\nHost: x\r\n\r\n")
-        said = await reader.read()
-        writer.close()
-        return said
-
-    async with asyncio.timeout(20):
-        while True:
-            try:
-                silent = await asyncio.open_connection("127.0.0.1", port)
-                break
-            except ConnectionRefusedError:
-                await asyncio.sleep(0.01)
-        assert (await ask()).startswith(b"HTTP/1.1 200 ")
-        assert await silent[0].read() == b""
-        silent[1].close()
-        serving.cancel()
-        await asyncio.gather(serving, return_exceptions=True)
+    assert standing.states(now, lambda _: lives) == {"web": state, "db": "recovering"}
 
 
 async def test_a_command_hears_each_change_once_and_may_fail(tmp_path: Path) -> None:

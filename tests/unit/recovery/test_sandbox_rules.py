@@ -73,6 +73,9 @@ def test_a_group_that_lacks_the_group_it_requires_has_not_failed():
     error = Failed("web", "web does not start")
     assert verdict.failure(error, [], "", "beta", []).outcome == "failed"
     assert verdict.failure(error, [], "", "beta", ["db"]).outcome == "cannot"
+    for kind, outcome in ((verdict.Differs, "cannot"), (Failed, "failed")):
+        error = kind("web", "web lacks a port", cure="a cure of its own")
+        assert verdict.failure(error, [], "", "beta", ["db"]).outcome == outcome
 
 
 @pytest.mark.parametrize(

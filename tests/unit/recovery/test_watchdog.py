@@ -89,6 +89,25 @@ def test_it_is_disarmed_when_nothing_runs_and_not_armed_for_nothing() -> None:
     assert dog.last_pet(106.3) is None
 
 
+def test_a_standby_reports_a_watchdog_that_another_program_takes_later() -> None:
+    device, counts = Counter(), True
+    dog = Watchdog(device, 6, counts=lambda: counts)
+
+    def problem_at(now: float) -> str:
+        dog.tick(now + 7, now, owns=False)
+        report = dog.report()
+        assert report is not None
+        return report.problem
+
+    assert (problem_at(100), device.words) == ("", []), "an earlier process may have started it"
+    counts = False
+    assert (problem_at(200), problem_at(300), device.words) == ("", "", ["open 6", "close"])
+    counts = device.broken = True
+    assert problem_at(400)
+    counts = device.broken = False
+    assert problem_at(500) == ""
+
+
 def test_a_successor_arms_it_with_its_first_renewal() -> None:
     device = Counter()
     dog = Watchdog(device, 6)

@@ -13,8 +13,8 @@ from holdfast.failover_decider.core.messages import RescuesChecked
 from holdfast.failover_decider.core.state import initial
 from holdfast.failover_decider.shell import rescues
 from holdfast.keys import operators
-from holdfast.rescue import copies, notices
-from holdfast.rescue.mark import epoch_above
+from holdfast.rescue import copies, files, notices, sides
+from holdfast.rescue.mark import REBUILT, Rebuilt, epoch_above, never_joined
 from holdfast.structs import replace
 from holdfast.timing import PROFILES
 from tests.support.decider_world import cluster
@@ -113,3 +113,24 @@ def test_damaged_files_promise_nothing(length, known):
 @given(st.lists(st.integers(0, 10**9), min_size=1))
 def test_the_epoch_of_a_rescue_is_above_all_known_ones(known):
     assert epoch_above(known) > max(known)
+
+
+@pytest.mark.parametrize(("key", "left_out"), [("UNUSABLE", ["witness"]), ("UNEW", [])])
+def test_a_voter_has_never_joined_until_it_gets_keys(tmp_path, key, left_out):
+    files.store(tmp_path / REBUILT, Rebuilt(absent={"witness": "UNUSABLE"}))
+    assert never_joined(tmp_path) == []
+    register = {"failover_decider@witness": key}
+    (tmp_path / operators.REGISTER).write_bytes(msgspec.json.encode(register))
+    assert never_joined(tmp_path) == left_out
+
+
+@pytest.mark.parametrize("account", [b"", b"{}\n", b'{"node": "other"}\n', b"\xff", LONG])
+async def test_a_rescuer_without_an_account_is_known_by_its_notice(account, tmp_path, monkeypatch):
+    def answer(_, writer):
+        writer.write(b"[]\n" + account)
+        writer.close()
+
+    async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+        monkeypatch.setattr(notices, "RESCUE_PORT", server.sockets[0].getsockname()[1])
+        found = await sides.gather(cluster(), "alpha", tmp_path, NOTICE)
+    assert found == [sides.Account(node="beta", rescued=["g0"]), sides.Account(node="alpha")]

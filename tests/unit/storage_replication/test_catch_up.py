@@ -6,6 +6,7 @@ from holdfast.storage_replication.control import MemberState, State
 from holdfast.storage_replication.core import generations, membership, transitions
 from holdfast.storage_replication.shell.replicated.catch_up import behind
 from holdfast.structs import replace
+from tests.support.clocks import CLOCKS, later
 
 AT = "2026-01-01T00:00:00Z"
 STATE = State(
@@ -30,9 +31,9 @@ def test_a_stale_copy_is_promoted_only_with_an_accepted_loss(evidence):
     trusted = generations.distrust_stale(record, state)
     for epoch in (1, 2):
         with pytest.raises(transitions.ChangeRefused):
-            transitions.promote(trusted, "a", epoch, {"b"}, "", at=AT)
-    accepted = transitions.accept_loss(trusted, "a", "ann", "all", at=AT)
-    done = transitions.promote(accepted, "a", 2, {"b"}, "", at=AT)
+            transitions.promote(trusted, "a", epoch, {"b"}, "", now=CLOCKS)
+    accepted = transitions.accept_loss(trusted, "a", "ann", "all", now=CLOCKS)
+    done = transitions.promote(accepted, "a", 2, {"b"}, "", now=CLOCKS)
     assert (done.kept_from, done.record.in_sync, done.record.before) == (0, ["a"], [])
     promoted = generations.accept(done.record, state)
     assert not generations.is_stale(promoted, replace(state, stale=False))
@@ -53,39 +54,39 @@ def test_a_data_path_without_generations_is_not_taken_for_stale():
 
 def test_only_the_sound_primary_of_the_record_resyncs():
     record = transitions.take_out(led(), "a", 1, "b", at=AT)
-    assert behind(led(), STATE, AT) == []
-    assert behind(record, STATE, AT) == ["b"]
+    assert behind(led(), STATE, CLOCKS) == []
+    assert behind(record, STATE, CLOCKS) == ["b"]
     for unfit in (OF_B, replace(STATE, failed=5), replace(STATE, generation=6)):
-        assert behind(record, unfit, AT) == []
+        assert behind(record, unfit, CLOCKS) == []
 
 
 def test_a_stale_member_is_resynced_until_it_is_taken_in():
     record = generations.remember(led(), replace(OF_B, stale=True), "B")
-    assert behind(record, STATE, AT) == ["b"]
+    assert behind(record, STATE, CLOCKS) == ["b"]
     transitions.go_on(record, "a")
-    assert behind(transitions.take_in(record, "a", 1, "b", asynchronous=False), STATE, AT) == []
+    assert behind(transitions.take_in(record, "a", 1, "b", asynchronous=False), STATE, CLOCKS) == []
 
 
 def test_a_copy_that_an_operator_has_chosen_is_left_as_it_is():
     record = transitions.take_out(led(), "a", 1, "b", at=AT)
-    assert behind(transitions.fall_back(record, "b"), STATE, AT) == []
-    accepted = transitions.accept_loss(record, "b", "ann", "all", at=AT)
-    assert behind(accepted, STATE, AT) == []
-    assert behind(accepted, STATE, "2026-01-01T01:00:00Z") == ["b"], "the consent has expired"
+    assert behind(transitions.fall_back(record, "b"), STATE, CLOCKS) == []
+    accepted = transitions.accept_loss(record, "b", "ann", "all", now=CLOCKS)
+    assert behind(accepted, STATE, CLOCKS) == []
+    assert behind(accepted, STATE, later(3600)) == ["b"], "the consent has expired"
 
 
 @pytest.mark.parametrize(("phase", "left"), [("reconciling", ["b"]), ("streaming", [])])
 def test_a_resync_lasts_until_the_data_path_has_compared_every_member(phase, left):
     member = MemberState(connected=True, counts=True, asynchronous=False, phase=phase, behind=0)
-    assert behind(led(), replace(STATE, resync_only=True, members={"b": member}), AT) == left
+    assert behind(led(), replace(STATE, resync_only=True, members={"b": member}), CLOCKS) == left
 
 
 def test_another_copy_leads_a_resync_only_once_the_primary_has_released_the_volume():
     record = membership.started(membership.add_member(led(), "a", 1, "c"), "c", "C")
-    assert behind(record, OF_B, AT) == []
+    assert behind(record, OF_B, CLOCKS) == []
     with pytest.raises(transitions.ChangeRefused):
         transitions.require_released(record, 2)
     released = transitions.release(record, "a", 1)
     transitions.require_released(released, 2)
-    assert behind(released, OF_B, AT) == ["c"]
-    assert behind(released, replace(STATE, member="c"), AT) == []
+    assert behind(released, OF_B, CLOCKS) == ["c"]
+    assert behind(released, replace(STATE, member="c"), CLOCKS) == []

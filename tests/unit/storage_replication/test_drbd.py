@@ -18,6 +18,7 @@ from holdfast.storage_replication.core.drbd_config import Host
 from holdfast.storage_replication.core.drbd_status import Status, parse, reports_split_brain
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.structs import replace
+from tests.support.clocks import CLOCKS
 
 NODES = ["alpha", "beta"]
 CONFIG = DrbdVolume(device="/dev/drbd7", members=dict.fromkeys(NODES, DrbdMember()))
@@ -146,7 +147,7 @@ def demanded(tmp_path, text, nine):
 
 
 def promoted(config=CONFIG):
-    return drbd_rules.promote(NEW, config, "alpha", 1, MIRRORED, at=NOW)
+    return drbd_rules.promote(NEW, config, "alpha", 1, MIRRORED, now=CLOCKS)
 
 
 @pytest.mark.slow
@@ -166,7 +167,9 @@ def test_whoever_is_promoted_has_every_acknowledged_write(steps):
             status = seen(status, peer_role="Primary")
         with contextlib.suppress(ChangeRefused):
             if step == "p":
-                record = drbd_rules.promote(record, CONFIG, node, record.epoch + 1, status, at=NOW)
+                record = drbd_rules.promote(
+                    record, CONFIG, node, record.epoch + 1, status, now=CLOCKS
+                )
                 assert data[node] == acknowledged
                 epochs[node] = record.epoch
                 primaries.add(node)
@@ -200,14 +203,16 @@ def test_a_primary_without_a_disk_leaves_the_set_to_its_peer():
 def test_a_copy_that_drbd_has_outdated_needs_an_operator_whatever_the_record_says():
     outdated = seen(ALONE, disk="Outdated")
     with pytest.raises(ChangeRefused, match="--accept-loss"):
-        drbd_rules.promote(promoted(), CONFIG, "beta", 2, outdated, at=NOW)
-    accepted = transitions.accept_loss(promoted(), "beta", "ada", "some", at=NOW)
+        drbd_rules.promote(promoted(), CONFIG, "beta", 2, outdated, now=CLOCKS)
+    accepted = transitions.accept_loss(promoted(), "beta", "ada", "some", now=CLOCKS)
     assert (
-        drbd_rules.promote(accepted, CONFIG, "beta", 2, outdated, at=NOW).loss
+        drbd_rules.promote(accepted, CONFIG, "beta", 2, outdated, now=CLOCKS).loss
         == "ada accepts: some"
     )
     with pytest.raises(ChangeRefused, match="resync"):
-        drbd_rules.promote(accepted, CONFIG, "beta", 2, seen(ALONE, disk="Inconsistent"), at=NOW)
+        drbd_rules.promote(
+            accepted, CONFIG, "beta", 2, seen(ALONE, disk="Inconsistent"), now=CLOCKS
+        )
 
 
 @pytest.mark.parametrize(
@@ -224,7 +229,9 @@ def test_a_peer_that_lags(protocol, accept_loss, disk, fails_over):
     record = promoted(config)
     assert (record.in_sync, record.following) == (["alpha"], ["beta"])
     with contextlib.nullcontext() if fails_over else pytest.raises(ChangeRefused):
-        assert drbd_rules.promote(record, config, "beta", 2, seen(ALONE, disk=disk), at=NOW).loss
+        assert drbd_rules.promote(
+            record, config, "beta", 2, seen(ALONE, disk=disk), now=CLOCKS
+        ).loss
     assert (
         drbd_rules.reconciled(record, config, "alpha", seen(MIRRORED, pending=1), at=NOW) == record
     )

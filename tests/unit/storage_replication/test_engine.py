@@ -28,6 +28,7 @@ from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import content
 from tests.simulation.volumes.reckoning import settle
 from tests.simulation.volumes.world import SIZE, World
+from tests.support.clocks import CLOCKS
 from tests.support.volume_world import quiet, repair
 
 
@@ -315,8 +316,8 @@ def test_a_volume_that_became_smaller_by_an_accepted_loss_grows_to_zeroes() -> N
     leader.write(SIZE, b"lost" * 256, True, answers.append)
     world.loop.run(world.loop.now + 1.0)
     assert answers == [0]
-    word = transitions.accept_loss(world.service.record, "b", "ana", "all since then", at=NOW)
-    done = transitions.promote(word, "b", 2, set(), "", at=NOW)
+    word = transitions.accept_loss(world.service.record, "b", "ana", "all since then", now=CLOCKS)
+    done = transitions.promote(word, "b", 2, set(), "", now=CLOCKS)
     world.service.record = done.record
     world.machines["a"].demote()
     world.cuts.clear()
@@ -399,7 +400,7 @@ def test_an_absent_old_primary_is_compared_where_an_activity_log_says_so(known: 
     assert leader.disk.activity.active == {}, "everybody agrees durably"
     if not known:
         world.service.record = transitions.take_out(world.service.record, "a", 1, "b")
-        word = transitions.accept_loss(world.service.record, "b", "ana", "nothing", at=NOW)
+        word = transitions.accept_loss(world.service.record, "b", "ana", "nothing", now=CLOCKS)
         world.service.record = word
     old, new = world.machines["a"], world.machines["b"]
     world.client.busy = True
@@ -411,7 +412,7 @@ def test_an_absent_old_primary_is_compared_where_an_activity_log_says_so(known: 
     assert leader.disk.activity.active
     old.die(True)
     world.moving = True
-    record = transitions.promote(world.service.record, "b", 2, set(), "", at=NOW).record
+    record = transitions.promote(world.service.record, "b", 2, set(), "", now=CLOCKS).record
     assert (record.in_sync, record.before) == (["b"], ["a"] if known else [])
     world.service.record = record
     # Between the record and the promotion the new primary dies, and with it whoever wrote that.

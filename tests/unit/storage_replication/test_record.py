@@ -6,13 +6,16 @@ from dataclasses import dataclass, field
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from msgspec import UNSET
 
 from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
+from tests.support.clocks import CLOCKS, later
 
 NODES = ["alpha", "beta", "gamma"]
-NOW = "2026-01-01T00:00:00Z"
+NOW = CLOCKS.time
 _node = st.sampled_from(NODES)
 _some = st.sets(_node)
 _step = st.one_of(
@@ -70,13 +73,13 @@ class Model:
 
     def accept(self, node: str, _: str) -> None:
         """An operator's word."""
-        self.record = transitions.accept_loss(self.record, node, "ana", "some", at=NOW)
+        self.record = transitions.accept_loss(self.record, node, "ana", "some", now=CLOCKS)
 
     def promote(self, node: str, present: set[str]) -> None:
         """At the next epoch. The invariant is looked at here."""
         epoch = self.record.epoch + 1
-        promoted = transitions.promote(self.record, node, epoch, present, "", at=NOW)
-        again = transitions.promote(promoted.record, node, epoch, set(), "", at=NOW)
+        promoted = transitions.promote(self.record, node, epoch, present, "", now=CLOCKS)
+        again = transitions.promote(promoted.record, node, epoch, set(), "", now=CLOCKS)
         assert again.record == promoted.record, "a repetition writes the same"
         counted = {*self.record.in_sync, *self.record.following}
         known = counted - {node} if node in counted else set[str]()
@@ -159,37 +162,42 @@ def test_an_async_member_is_promoted_within_max_lag_or_by_an_operators_word() ->
     )
     with pytest.raises(ChangeRefused, match="may lack acknowledged writes"):
         transitions.promote(record, "beta", 2, set(), "1MiB and 5 s", intact=False)
-    word = transitions.accept_loss(record, "beta", "ana", "the last 2 s", at=NOW)
-    told = transitions.promote(word, "beta", 2, set(), "", at=NOW).record
+    word = transitions.accept_loss(record, "beta", "ana", "the last 2 s", now=CLOCKS)
+    told = transitions.promote(word, "beta", 2, set(), "", now=CLOCKS).record
     assert told.loss == "ana accepts: the last 2 s"
     assert told.accepted is None
 
 
-@pytest.mark.parametrize(
-    ("at", "holds"),
-    [(NOW, True), ("2026-01-01T00:10:00Z", True), ("2026-01-01T00:10:01Z", False)],
-)
-def test_an_accepted_loss_holds_for_ten_minutes(at: str, holds: bool) -> None:
+@pytest.mark.parametrize("step", [0, 7200, -7200, -601])
+@pytest.mark.parametrize(("after", "holds"), [(0, True), (600, True), (601, False)])
+def test_an_accepted_loss_holds_for_ten_minutes(after: int, holds: bool, step: int) -> None:
     record = transitions.take_out(_both(), "alpha", 1, "beta")
-    word = transitions.accept_loss(record, "beta", "ana", "4 KiB", at=NOW)
-    before = transitions.accept_loss(record, "beta", "ana", "4 KiB", at="")
-    assert bool(transitions.holding(word, "beta", at)) is holds
-    for refused in [before] if holds else [before, word]:
-        with pytest.raises(ChangeRefused, match="beta is behind"):
-            transitions.promote(refused, "beta", 2, set(), "", at=at)
+    word = transitions.accept_loss(record, "beta", "ana", "4 KiB", now=CLOCKS)
     if holds:
-        assert transitions.promote(word, "beta", 2, set(), "", at=at).record.loss
-    with pytest.raises(ChangeRefused, match="beta is behind"):  # its clock was set back since
-        transitions.promote(word, "beta", 2, set(), "", at="2025-12-31T23:59:59Z")
+        assert transitions.promote(word, "beta", 2, set(), "", now=later(after, step)).record.loss
+    else:
+        with pytest.raises(ChangeRefused, match="beta is behind"):
+            transitions.promote(word, "beta", 2, set(), "", now=later(after, step))
+
+
+@pytest.mark.parametrize(("after", "holds"), [(-1, False), (600, True), (601, False)])
+def test_the_wall_clock_judges_a_loss_of_another_boot_or_version(after: int, holds: bool) -> None:
+    word = transitions.accept_loss(_both(), "beta", "ana", "4 KiB", now=CLOCKS)
+    old = replace(word, accepted=replace(word.accepted, clocks=UNSET))
+    undated = replace(old, accepted=replace(old.accepted, at=""))
+    rebooted = replace(later(0, after), boot="second")
+    assert bool(transitions.holding(word, "beta", rebooted)) is holds
+    assert bool(transitions.holding(old, "beta", later(0, after))) is holds
+    assert not transitions.holding(undated, "beta", later(0, after))
 
 
 def test_an_accepted_loss_is_over_once_nothing_is_lacking() -> None:
     record = transitions.take_out(_both(), "alpha", 1, "beta")
-    word = transitions.accept_loss(record, "beta", "ana", "4 KiB", at=NOW)
+    word = transitions.accept_loss(record, "beta", "ana", "4 KiB", now=CLOCKS)
     back = transitions.take_in(word, "alpha", 1, "beta", asynchronous=False)
     again = transitions.take_out(back, "alpha", 1, "beta")
     with pytest.raises(ChangeRefused, match="beta is behind"):
-        transitions.promote(again, "beta", 2, set(), "", at=NOW)
+        transitions.promote(again, "beta", 2, set(), "", now=CLOCKS)
 
 
 @pytest.mark.parametrize("epoch", [1, 2])
@@ -198,10 +206,10 @@ def test_who_followed_is_behind_once_the_volume_is_sync(epoch: int) -> None:
     record = membership.create("v", "uuid", 1 << 20, ["alpha", "beta"], "alpha")
     record = transitions.promote(record, "alpha", 1, set(), "", asynchronous=True).record
     record = transitions.take_in(record, "alpha", 1, "beta", asynchronous=True)
-    changed = transitions.promote(record, "alpha", epoch, {"beta"}, "", at=NOW)
+    changed = transitions.promote(record, "alpha", epoch, {"beta"}, "", now=CLOCKS)
     assert (changed.record.in_sync, changed.record.following) == (["alpha"], [])
     assert changed.record.members["beta"].in_step == NOW
-    repeated = transitions.promote(changed.record, "alpha", epoch, {"beta"}, "", at=NOW)
+    repeated = transitions.promote(changed.record, "alpha", epoch, {"beta"}, "", now=CLOCKS)
     assert repeated.record == changed.record
     whole = transitions.take_in(changed.record, "alpha", epoch, "beta", asynchronous=False)
     assert whole.in_sync == ["alpha", "beta"]
@@ -305,18 +313,18 @@ def test_a_copy_that_never_counted_has_no_state_to_fall_back_to() -> None:
 
 
 def test_how_long_ago_it_had_everything_is_known_of_whoever_counts_no_more() -> None:
-    first, later = "2026-01-01T00:00:00Z", "2026-01-01T00:00:05Z"
+    first, second = NOW, later(5).time
     record = membership.create("v", "uuid", 1 << 20, ["alpha", "beta"], "alpha")
     record = transitions.promote(record, "alpha", 1, set(), "").record
     record = transitions.take_in(record, "alpha", 1, "beta", asynchronous=True)
     out = transitions.take_out(record, "alpha", 1, "beta", at=first)
     assert out.members["beta"].in_step == first
-    assert transitions.take_out(out, "alpha", 1, "beta", at=later) == out, "it lacks more, no less"
+    assert transitions.take_out(out, "alpha", 1, "beta", at=second) == out, "it lacks more, no less"
     assert membership.started(out, "beta", "one").members["beta"].in_step == first
     back = transitions.take_in(out, "alpha", 1, "beta", asynchronous=True)
     assert back.members["beta"].in_step == ""
-    moved = transitions.promote(record, "beta", 2, set(), "4MiB and 5 s", at=later).record
-    assert moved.members["alpha"].in_step == later
+    moved = transitions.promote(record, "beta", 2, set(), "4MiB and 5 s", now=later(5)).record
+    assert moved.members["alpha"].in_step == second
     assert moved.members["beta"].in_step == ""
 
 

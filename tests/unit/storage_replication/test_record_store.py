@@ -9,12 +9,13 @@ from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell import record_store
 from holdfast.storage_replication.shell.record_store import ChangeUnknown, RecordStore
+from holdfast.storage_replication.shell.reports import set_changed
 from holdfast.volumes import VolumeRecord
 from tests.support.volume_bucket import FIRST, Bucket
 
 
-async def opened(bucket: Bucket) -> RecordStore:
-    register = RecordStore(bucket, lambda _record: None)  # type: ignore[arg-type]
+async def opened(bucket: Bucket, tell=lambda _draft: None) -> RecordStore:
+    register = RecordStore(bucket, lambda _record: None, tell)  # type: ignore[arg-type]
     await register.run()
     return register
 
@@ -29,6 +30,21 @@ async def test_a_lost_answer_is_made_sure_of_by_another_write(written: bool) -> 
     register = await opened(bucket)
     assert await register.change("v", promoted, within=20) == bucket.record
     assert (bucket.record.epoch, bucket.tried) == (1, 3 if written else 2)
+
+
+@pytest.mark.parametrize(("lost", "written"), [(0, True), (1, True), (2, False)])
+async def test_a_change_is_told_once_under_the_id_that_was_stored(lost: int, written: bool) -> None:
+    bucket, told = Bucket(lose=lost, writes=written), []
+    register = await opened(bucket, told.append)
+    for _ in range(2):  # the second changes nothing
+        await register.change(
+            "v",
+            promoted,
+            within=20,
+            owes=lambda _, after: set_changed(after, "alpha", "promoted", "alpha", None),
+        )
+    assert len(told) == 1
+    assert [told[0].id] == bucket.owed
 
 
 async def test_without_any_answer_nothing_is_claimed() -> None:
@@ -57,7 +73,7 @@ async def test_a_volume_is_created_once() -> None:
 class SlowBucket(Bucket):
     """Each write takes longer than the first timeout, and is stored all the same."""
 
-    async def compare_and_set(self, record, revision, *, timeout):
+    async def compare_and_set(self, record, revision, *, timeout, owes):
         stored = await super().compare_and_set(record, revision, timeout=timeout)
         if timeout < 0.02:
             await asyncio.sleep(0.02)

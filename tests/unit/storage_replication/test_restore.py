@@ -16,7 +16,8 @@ from holdfast.storage_replication.shell.restore.writing import Writer, received
 from holdfast.structs import replace
 from holdfast.volumes import Restoring, VolumeRecord
 from holdfast.wire.restores import PIECE
-from tests.unit.storage_replication.test_catch_up import AT, OF_B, STATE, led
+from tests.support.clocks import CLOCKS
+from tests.unit.storage_replication.test_catch_up import OF_B, STATE, led
 
 
 def marked(record=None, node="a", restore="r"):
@@ -40,8 +41,8 @@ def test_nothing_but_the_restore_promotes_a_marked_volume():
                 with pytest.raises(ChangeRefused, match=r"(?s)not ended.*--snapshot s"):
                     transitions.promote(record, node, epoch, {"a", "b"}, "1 GiB")
             with pytest.raises(ChangeRefused, match="not ended"):
-                transitions.accept_loss(record, node, "ana", "all", at=AT)
-    assert behind(writing(marked()), STATE, AT) == []
+                transitions.accept_loss(record, node, "ana", "all", now=CLOCKS)
+    assert behind(writing(marked()), STATE, CLOCKS) == []
 
 
 def test_the_end_lifts_the_mark_and_may_be_stored_twice():
@@ -53,16 +54,16 @@ def test_the_end_lifts_the_mark_and_may_be_stored_twice():
 
 @pytest.mark.parametrize("follows", [False, True])
 def test_a_copy_that_missed_the_end_is_not_promoted_before_its_resync(follows):
-    accepted = transitions.accept_loss(led(), "b", "ana", "all", at=AT)
+    accepted = transitions.accept_loss(led(), "b", "ana", "all", now=CLOCKS)
     record = writing(marked(accepted))
     if follows:
         record = transitions.take_in(record, "a", 2, "b", asynchronous=True)
     done = restores.finish(record, "a", 2, "r")
-    assert (done.accepted, done.following, behind(done, STATE, AT)) == (None, [], ["b"])
+    assert (done.accepted, done.following, behind(done, STATE, CLOCKS)) == (None, [], ["b"])
     with pytest.raises(ChangeRefused, match="missed the end"):
-        transitions.promote(done, "b", 3, set(), "1 GiB", at=AT)
+        transitions.promote(done, "b", 3, set(), "1 GiB", now=CLOCKS)
     with pytest.raises(ChangeRefused, match="missed the end"):
-        transitions.accept_loss(done, "b", "ana", "all", at=AT)
+        transitions.accept_loss(done, "b", "ana", "all", now=CLOCKS)
     resynced = transitions.take_in(done, "a", 2, "b", asynchronous=False)
     assert transitions.promote(resynced, "b", 3, set(), "").counted
 

@@ -56,9 +56,9 @@ async def role(bucket: Bucket, paths: Paths, *others: str) -> Role:
         volume="v", node="alpha", config=config, folder=Path("/none"), secrets=Path("/none"),
         hosts=dict.fromkeys(names, ("127.0.0.1", 1)), member_timeout=1.0, frozen_after=1.0,
     )  # fmt: skip
-    register = RecordStore(cast("VolumeStore", bucket), lambda _record: None)
-    await register.run()
     said: list[Draft] = []
+    register = RecordStore(cast("VolumeStore", bucket), lambda _record: None, said.append)
+    await register.run()
     reports = Reports("alpha", said.append, lambda: None)
     return Role(place, register, cast("Supervisor", paths), reports, lambda: 0.0, lambda: None)
 

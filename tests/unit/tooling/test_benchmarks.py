@@ -26,6 +26,7 @@ from tests.benchmarks.failover.results import (
     Result,
     Run,
     delays,
+    parted,
     pause,
     percentile,
     ratio,
@@ -386,3 +387,13 @@ def test_the_page_in_the_documentation_is_that_of_its_data() -> None:
     assert (folder / "failover.md").read_text("utf-8") == page(data), "run `make bench`"
     assert (folder / "failover.svg").read_text("utf-8") == plot(data), "run `make bench`"
     assert {one.name for one in data.results} <= set(CONTESTANTS)
+
+
+def test_the_contestants_with_haproxy_are_measured_apart_and_compared_with_each_other() -> None:
+    pair = [_result("holdfast-haproxy", _run(1.5)), _result("keepalived-haproxy", _run(3.0))]
+    others = Measurement(taken="noon", machine={}, results=[_result("holdfast", _run(2.0))])
+    both = parted(Measurement(taken="night", machine={}, results=pair), others)
+    assert (both.taken, both.results) == ("noon", others.results)
+    assert parted(others, both) == both
+    section = page(both).partition("## An address that follows HAProxy")[2]
+    assert all(words in section for words in ("Taken night.", "× keepalived", "| 0.50 |"))

@@ -17,6 +17,7 @@ from docs.generate.meanings import MEANINGS
 from holdfast.config.check import problems
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
+from holdfast.console.commands.manual import manual
 from holdfast.events.severity import CRITICAL
 from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES
@@ -117,20 +118,29 @@ def _troubleshooting() -> str:
 
 def test_pages_that_the_source_names_exist():
     named = set(re.findall(r"docs/([\w/-]+\.md)(?:#([\w-]+))?", "\n".join(_sources())))
-    assert len(named) > 20
+    assert len(named) > 5
     assert not {page for page, _ in named if not (DOCS / page).exists()}
     assert not {(page, one) for page, one in named if one and one not in anchors(DOCS / page)}
 
 
-def test_sections_that_messages_name_exist() -> None:
-    forms = (
-        r'[`"](?P<heading>[A-Z][^`"\n]+)[`"] in docs/(?P<page>[\w/-]+\.md)',
-        r"\(docs/(?P<page>[\w/-]+\.md), (?P<heading>[A-Z][^)\n]+)\)",
-    )
-    messages = _strings(containing="docs/")
-    named = {(one["page"], one["heading"]) for form in forms for one in re.finditer(form, messages)}
-    assert len(named) > 5
-    assert not {(page, heading) for page, heading in named if f"# {heading}\n" not in _text(page)}
+def test_each_page_and_section_that_a_message_names_opens(capsys) -> None:
+    form = r'(?:[`"]([A-Z][^`"\n]+)[`"] in )?`holdfast manual ([^`]+)`'
+    named = set(re.findall(form, _strings(containing="holdfast manual")))
+    assert len(named) > 20
+    assert len({heading for heading, _ in named}) > 5
+    for heading, name in named:
+        manual(name)
+        assert f"# {heading}" in capsys.readouterr().out, (heading, name)
+
+
+def test_no_message_names_a_file_of_the_checkout() -> None:
+    for source in filter(lambda source: "docs/" in source, _sources()):
+        nodes = list(ast.walk(ast.parse(source)))
+        docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+        of_schemas = {node.value for node in nodes if getattr(node, "arg", "") == "description"}
+        for node in set(nodes) - docstrings - of_schemas:
+            if isinstance(node, ast.Constant):
+                assert not re.search(r"docs/[\w/-]+\.md", str(node.value)), node.value
 
 
 def _sources() -> list[str]:

@@ -149,7 +149,7 @@ def test_every_sample_gets_its_turn(tmp_path, monkeypatch):
 def test_every_documented_target_and_suite_exists():
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/*/*.md")]
     text = "\n".join(page.read_text("utf-8") for page in pages)
-    targets = {*re.findall(r"`make ([a-z-]+)", text)} - {"test"}  # its recipe runs despite -n
+    targets = {*re.findall(r"`make ([a-z0-9-]+)", text)} - {"test"}  # its recipe runs despite -n
     assert len(targets) > 20
     command = ["make", "--dry-run", *targets]
     plan = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)

@@ -41,6 +41,7 @@ def differences(model=MODEL, view=VIEW):
 
 def test_a_hundred_steps_have_every_kind():
     typed_only = {"acknowledge_losses", "change_profile", "move_database", "add_folder"}
+    typed_only.add("follow")  # a part of `adopt_guest`
     for seed in range(100):
         assert {step.name for step in plans.year(seed, 100)} == set(TABLE) - typed_only, seed
 

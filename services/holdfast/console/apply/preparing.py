@@ -62,7 +62,7 @@ async def prepare(bus: Bus, where: Target, new: New, timeout: float, moving: Mov
         stale = await copies.stale(bus, where.secrets, now, new.cluster)
     if networks.due(where.secrets, old, new.cluster):
         return replace(_of_networks(new, now, changed, moving), stale=stale)
-    problems = [*fixed(old, new.cluster), *refused(new.cluster)]
+    problems = [*fixed(old, new.cluster), *refused(new.cluster, old)]
     problems += await asyncio.to_thread(claim_problems, new.cluster)
     status = await read_status(bus, timeout)
     problems += volumes.problems(old, new.cluster, status.volumes)

@@ -17,6 +17,7 @@ from holdfast.client.leader import read_status, status_where
 from holdfast.client.terminal import Console, report
 from holdfast.config import ClusterFile
 from holdfast.config.volume_check import replicated
+from holdfast.console import verdict
 from holdfast.console.apply.preparing import Prepared, prepare, show
 from holdfast.console.config import copies, volumes
 from holdfast.console.config.sending import fulfilled, send
@@ -68,7 +69,10 @@ async def apply_new(which: Which, new: New, asked: Asked) -> int:
             return 1
         if same:
             raise Unchanged
-        return await _restart_groups(bus, new.cluster, asked, console) if asked.restart else 0
+        code = await _restart_groups(bus, new.cluster, asked, console) if asked.restart else 0
+        if asked.steps.wait and not prepared.networks:  # a change of the networks has concluded
+            await verdict.mention(bus, new.cluster)
+        return code
 
 
 def _check_options(cluster: ClusterFile, restarts: list[str]) -> None:

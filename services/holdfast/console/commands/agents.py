@@ -11,6 +11,7 @@ from holdfast.errors import HoldfastError
 from holdfast.kinds.base import Unable
 from holdfast.kinds.ocf.metadata import Agent, describe, installed
 from holdfast.kinds.ocf.section import ROOT, OcfResource
+from holdfast.kinds.ocf.times import lengthened
 
 AT_ONCE = 4
 
@@ -47,6 +48,10 @@ def agents(
     for one in agent.parameters.values():
         table.add_row(one.name, one.kind, "required" if one.required else one.default, one.text)
     console.print(table)
+    config = lengthened(OcfResource(agent=whole), agent.actions)
+    keys = ("start_timeout", "stop_timeout", "deadline", "interval")
+    said = ", ".join(f"{key} = {getattr(config, key):g}" for key in keys)
+    console.print(f"Unless the cluster file names them: {said}", markup=False)
 
 
 async def _described(name: str | None) -> dict[str, Agent]:

@@ -55,7 +55,7 @@ async def audit_replay(
     timeout: Timeout = 3600.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Replay the deciders' recorded inputs, and compare the results byte for byte.
+    """Replay the deciders' recorded inputs, and compare rules, targets and epochs.
 
     The decisions are also compared with the event log, from the running cluster or from a file.
 
@@ -197,6 +197,8 @@ def _verdict(report: dict[str, Any]) -> Text:
         return Text(f"Not the same: {counted}", "bold red")
     if not report["readable"]:
         return Text(f"The same as far as it could be read: {counted}", "yellow")
+    if any(segment["reworded"] for segment in segments):
+        return Text(f"The same rules, targets and epochs: {counted}", "bold green")
     return Text(f"The same, byte for byte: {counted}", "bold green")
 
 

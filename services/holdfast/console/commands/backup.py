@@ -133,11 +133,11 @@ def _show_next_steps(manifest: Manifest, out: Path, place: str | None) -> None:
         console.print(
             "If the cluster has a newer file, use that one: `holdfast config show > "
             "cluster.toml`. Then write the bus configuration, and start the services with empty "
-            "state folders (docs/manual-setup.md, from step 3 on)"
+            "state folders (`holdfast manual manual-setup`, from step 3 on)"
         )
         return
     state = f"--state {shlex.quote(str(out))}"
-    console.print(Text(f"Give it to any command with `{state}`: see docs/disaster.md"))
+    console.print(Text(f"Give it to any command with `{state}`: see `holdfast manual disaster`"))
     if manifest.stopped:
         names = ", ".join(manifest.stopped)
         console.print(

@@ -7,6 +7,7 @@ from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
 from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
@@ -29,7 +30,8 @@ from holdfast.console.deploy.running import USUAL, Options
 from holdfast.console.deploy.steps import Files, Found, manifest_of
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
-from holdfast.console.provision import nbd_clients
+from holdfast.console.light_witness import installing, user_service
+from holdfast.console.provision import certificates, nbd_clients
 from holdfast.errors import HoldfastError
 
 
@@ -105,6 +107,13 @@ async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -
         await rollout.finish(store=False)
         for warning in nbd_clients.unguarded((await (await rollout.cluster()).status()).volumes):
             report(warning, style="yellow")
+        if ends := certificates.needless_end(rollout.home.path):
+            report(
+                f"The cluster's certificates end on {ends:%F}, and all groups would stop then. To "
+                f"make them last, run `holdfast init --renew --out {rollout.home.path}`, and then "
+                "`holdfast deploy`.",
+                style="yellow",
+            )
     return 0
 
 
@@ -120,12 +129,12 @@ async def _wanted(rollout: Rollout) -> tuple[str, bool]:
     cluster = await rollout.cluster()
     base = await _older_base(rollout, in_use)
     if not overridden(old, new, base):
-        if old != new:
+        if not same(old, new):
             report(
                 f"the configuration in use stays; the file that differs is kept as {file}.before"
             )
         return in_use, False
-    if base or any(getattr(old, key) != getattr(new, key) for key in (*LIVE, "volumes")):
+    if base or not all(same(getattr(old, key), getattr(new, key)) for key in (*LIVE, "volumes")):
         raise HoldfastError(
             "is stale, or its groups, volumes, notifications or monitor are not those in use",
             place=file,
@@ -175,6 +184,8 @@ def join(bundle: Path, /) -> int:
     Run the command as root. It restarts no running service, but a running place takes the bundle's
     keys. Under systemd, the services run from the Python environment of this command.
 
+    For a witness that is a user's service, run it as that user. It then also upgrades the witness.
+
     The command exits with 0 if the bundle or its new keys are installed, and 2 after a refusal or
     an error.
 
@@ -184,6 +195,10 @@ def join(bundle: Path, /) -> int:
         PLACE.tar.gz from the folder of `holdfast init`.
     """
     files = read(bundle)
+    if light := installing.witness_of(files):
+        changed = user_service.join(light, files)
+        report(f"The service {light.name} runs. Delete the bundle here: it holds keys.")
+        return exit_code(0, changed=changed)
     image = manifest_of(files)["image"]
     steps: Steps = containers if image else installer
     environment = image or sys.prefix
@@ -202,17 +217,17 @@ def join(bundle: Path, /) -> int:
                     "this place is installed already, with another cluster file or version",
                     "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
                 )
-            changed = services or key_steps.has_newer_list(files)
+            changed = bool(services) or key_steps.has_newer_list(files)
             steps.install_keys(files)
     except machine.Failed as error:
         problem, cure = error.args
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error
     done = "has the new keys; its cluster file and version stay" if differs else "runs"
     report(f"This place {done}. Delete the bundle here: it holds keys.")
-    return exit_code(0, changed=bool(changed))
+    return exit_code(0, changed=changed)
 
 
 def _brings_keys(files: Files, found: Found) -> bool:
     """Whether the bundle has newer keys for the same places: a revocation must get through."""
-    same = found["text"] and not fixed(parsed(found["text"]), parsed(files[CLUSTER]))
-    return bool(same) and key_steps.has_newer_list(files)
+    same_places = found["text"] and not fixed(parsed(found["text"]), parsed(files[CLUSTER]))
+    return bool(same_places) and key_steps.has_newer_list(files)

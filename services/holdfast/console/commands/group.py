@@ -20,6 +20,7 @@ from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.structs import replace
 from holdfast.wire import GroupRequest, ScheduleRequest
+from holdfast.wire.comparisons import with_cure
 
 
 @framed
@@ -86,12 +87,14 @@ async def switchover(
 
 
 async def _warn(bus: Bus, which: Which, group: str, target: str | None) -> None:
-    """Of data that a switchover leaves behind, and of copies that differ."""
+    """Warn of data that a switchover leaves behind, and of nodes and copies that differ."""
     status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
     if status is None:
         return
-    found = (one for one in status.groups if one.group == group)
+    found = [one for one in status.groups if one.group == group]
     texts = [stays_behind(group, *data) for one in found for data in one.local_data.items()]
+    differing = (node_and_text for known in found for node_and_text in known.differing.items())
+    texts += [with_cure(group, text) for node, text in differing if target in (None, node)]
     if any(one.pulse.differs for one in status.volumes):
         cluster = await newest(bus, which.find().cluster, status.configuration)
         texts += switchover_warnings(status.volumes, volumes_of(cluster, group), target)

@@ -13,6 +13,8 @@ from rich.text import Text
 from holdfast.bus.certificates import CURE, ending
 from holdfast.client.connection import state_folder
 from holdfast.client.terminal import Console, report, warn
+from holdfast.config.examination import RESCUE_PORT
+from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import in_order, load, read
 from holdfast.config.machines import unused_devices
 from holdfast.config.model import ClusterFile
@@ -21,7 +23,7 @@ from holdfast.console.config import copies, validation
 from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
-from holdfast.console.provision import credentials, key_list
+from holdfast.console.provision import certificates, credentials, key_list
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.permissions import PEOPLE
@@ -40,6 +42,7 @@ def init(
     bundles: bool = False,
     tls: bool = False,
     renew: bool = False,
+    certificate_days: int | None = None,
     san: list[str] | None = None,
 ) -> int:
     """Create a folder with the cluster file, keys, certificates and a bundle for each place.
@@ -61,6 +64,9 @@ def init(
         Also create certificates and a certificate authority, whose key stays in `ca`.
     renew
         Renew all certificates, with the same authority, keys and names.
+    certificate_days
+        Limit the term of all certificates that this folder issues from now on. With 0, which is
+        the default of a new folder, they last as long as their authority.
     san
         An extra name in a place's certificate, as place=name. You can repeat this flag.
     """
@@ -68,13 +74,15 @@ def init(
         cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
         raise HoldfastError("no folder for the keys", place="--out", cure=cure)
     out = out or Path(os.environ["HOLDFAST_HOME"])
-    console = Console(soft_wrap=True)
+    console, days = Console(soft_wrap=True), certificate_days
+    certificates.check_days(days)
     before = _contents(out)
     if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
         # Not at the top: `bus-config` runs at every start of a place in containers.
         from holdfast.console.deploy.home import create_home
 
-        places = create_home(out, config, layout, deployment, renew=renew, names=_names(san or []))
+        names = _names(san or [])
+        places = create_home(out, config, layout, deployment, renew=renew, names=names, days=days)
         for place in places:
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
@@ -83,12 +91,14 @@ def init(
         _warn_of_unused_devices(cluster)
         found = out.absolute() == state_folder(None)
         deploy = "holdfast deploy" if found else f"holdfast deploy --state {shlex.quote(str(out))}"
+        _tell_light_witnesses(out, cluster, places, renew=renew)
         console.print(Text(f"Next: `{deploy}`, or `holdfast join BUNDLE` on each place"))
         return exit_code(0, changed=renew or _contents(out) != before)
     cluster = load(config, new=True)
     if not (out / OPERATOR).exists():  # Compose runs this again at every start
         validation.refuse_claims(cluster, str(config))
         validation.refuse_watchdogs(cluster, str(config))
+    certificates.keep_days(out, days)
     made = credentials.initialise(cluster, out, tls=tls, renew=renew, names=_names(san or []))
     copies.note_seen(out, config.read_bytes())
     for path in made:
@@ -108,6 +118,24 @@ def init(
     for name in (*cluster.places(), *PEOPLE, "ca"):
         warn_of_ends(out / name)
     return exit_code(0, changed=bool(made))
+
+
+def _tell_light_witnesses(
+    out: Path, cluster: ClusterFile, places: list[str], *, renew: bool
+) -> None:
+    from holdfast.console.deploy import bundle, light_remote
+
+    for light in filter(None, (LightWitness.of(cluster, place) for place in places)):
+        missing = light_remote.missing_secret_files(bundle.read(out / f"{light.place}.tar.gz"))
+        if missing and light.place in cluster.cluster.voters:
+            again = f"`holdfast init --out {shlex.quote(str(out))}`"
+            where = out / light.place
+            report(f"{light.place}: copy {', '.join(missing)} into {where}, and run {again}")
+        elif not renew:  # `deploy` sends renewed certificates over the bus
+            first, second = light.port, cluster.witnesses[light.place].bus.route_port
+            ports = f"{first}, {second} and {cluster.own_rescue_port(light.place) or RESCUE_PORT}"
+            report(f"{light.place}: the other places must reach its TCP ports {ports}")
+            light_remote.tell_start(light, out)
 
 
 def _warn_of_unused_devices(cluster: ClusterFile) -> None:

@@ -1,20 +1,23 @@
 """`holdfast keys`: list the keys of a cluster, shut a place out, and admit it again."""
 
+import contextlib
 from pathlib import Path
 
 import msgspec
 from cyclopts import App
 
 from holdfast.bus.certificates import held
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console, print_json
+from holdfast.console import verdict
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.keys import revocation
 from holdfast.console.keys.distribution import KeyFolder, find, opened
 from holdfast.console.keys.rotation.procedure import NAMES_ONLY, USUAL, How, What, carry_out
 from holdfast.console.provision import key_list
+from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins
 
 app = App(name="keys", help="List, revoke and replace the cluster's keys.")
@@ -168,4 +171,9 @@ async def rotate(
     names
         The places, operators, NBD clients or `reader` whose keys and certificates are replaced.
     """
-    return await carry_out(names, what, how, which)
+    code = await carry_out(names, what, how, which)
+    if code == 0:
+        with contextlib.suppress(HoldfastError):
+            async with connected(where := which.find()) as bus:
+                await verdict.mention(bus, where.cluster)
+    return code

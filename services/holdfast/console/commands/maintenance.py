@@ -1,7 +1,10 @@
 """`holdfast maintenance`, `group clear`, `node clear`: set, list and end overrides."""
 
+import contextlib
 import getpass
+import sys
 
+import msgspec
 from rich.markup import escape
 
 from holdfast.client.arguments import LONGEST_MAINTENANCE, For, Timeout, duration
@@ -9,6 +12,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, connected
 from holdfast.client.leader import STORED_WITHIN, read_status, store_override
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console, print_json, report
+from holdfast.console import site_work
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
@@ -23,6 +27,7 @@ async def on(
     node: str | None = None,
     group: str | None = None,
     network: bool = False,
+    main_site: bool = False,
     json: bool = False,
     timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
@@ -45,15 +50,18 @@ async def on(
     network
         Announce work on the network, for at most 4 hours. Groups keep running without the network.
         During that time, a group starts elsewhere only if its node is proven to be off.
+    main_site
+        Switch the groups over to the distant host, and let them run there for at most 7 days while
+        the main site is switched off.
     json
         Print the outcome as JSON.
     timeout
         How long to wait for the result, such as 90s or 2m.
     """
-    if network and (node is not None or group is not None):
+    if (network or main_site) and (node is not None or group is not None):
         raise HoldfastError(
-            "network maintenance applies to the whole cluster",
-            place="--network",
+            f"{'main site' if main_site else 'network'} maintenance applies to the whole cluster",
+            place="--main-site" if main_site else "--network",
             cure="leave --node and --group out",
         )
     seconds = duration(lasts, "--for", LONGEST_MAINTENANCE)
@@ -70,8 +78,16 @@ async def on(
         seconds=seconds,
         reason=reason,
         operator=getpass.getuser(),
-        network=network,
+        network=network or main_site,
+        main_site=main_site or msgspec.UNSET,
     )
+    if main_site:
+        async with connected(where) as bus:
+            with _aside(json):
+                incident = await site_work.leave(bus, where.cluster, request)
+        if json:
+            print_json(done=True, changed=True, incident=incident, reason="")
+        return 0
     return await _carry_out(where, request, timeout, json=json)
 
 
@@ -82,6 +98,7 @@ async def off(
     node: str | None = None,
     group: str | None = None,
     network: bool = False,
+    main_site: bool = False,
     json: bool = False,
     timeout: Timeout = STORED_WITHIN,
     which: Which = DEFAULT_CLUSTER,
@@ -99,12 +116,21 @@ async def off(
         The group.
     network
         End work on the network. This is the same as giving neither --node nor --group.
+    main_site
+        End work at the main site, and switch the groups back from the distant host.
     json
         Print the outcome as JSON.
     timeout
         How long to wait for the result, such as 90s or 2m.
     """
     where = which.find()
+    if main_site:
+        async with connected(where) as bus:
+            with _aside(json):
+                changed = await site_work.come_back(bus, where.cluster)
+        if json:
+            print_json(done=True, changed=changed, incident=None, reason="")
+        return 0
     scope, name = _about(where, None if network else node, None if network else group)
     request = MaintenanceRequest(action="off", scope=scope, name=name, operator=getpass.getuser())
     return await _carry_out(where, request, timeout, json=json)
@@ -193,14 +219,20 @@ def marks(found: list[MarkStatus]) -> Table:
     """Maintenance and quarantine as a table."""
     table = Table("what", "state", "ends", "by", "reason")
     for mark in found:
+        work = "work at the main site" if mark.hosts else "work on the network"
         table.add_row(
             f"{mark.scope} {escape(mark.name)}",
-            "[yellow]work on the network[/]" if mark.network else f"[yellow]{mark.kind}[/]",
+            f"[yellow]{work if mark.network else mark.kind}[/]",
             "when cleared" if mark.left is None else f"in {mark.left / 60:.0f} min",
             escape(mark.operator or "the decider"),
             escape(mark.reason),
         )
     return table
+
+
+def _aside(json: bool) -> contextlib.AbstractContextManager[object]:
+    """A block whose progress goes to standard error if standard output is kept for JSON."""
+    return contextlib.redirect_stdout(sys.stderr if json else sys.stdout)
 
 
 def _about(where: Target, node: str | None, group: str | None) -> tuple[Scope, str]:

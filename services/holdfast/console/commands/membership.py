@@ -11,7 +11,7 @@ from holdfast.client.terminal import report
 from holdfast.console.deploy import cluster_file
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import or_own
-from holdfast.console.deploy.flags import NO_FENCING, Fencing
+from holdfast.console.deploy.flags import NO_FENCING, NOT_LIGHT, Fencing, Light
 from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.running import USUAL, Options
 from holdfast.console.frame.endings import Unchanged
@@ -73,7 +73,12 @@ async def add_node(
 
 @framed
 async def add_witness(
-    witness: str, package: Path | None = None, /, *, options: Options = USUAL
+    witness: str,
+    package: Path | None = None,
+    /,
+    *,
+    light: Light = NOT_LIGHT,
+    options: Options = USUAL,
 ) -> int:
     """Add a witness. It has no vote until `holdfast voters set` gives it one.
 
@@ -91,10 +96,10 @@ async def add_witness(
     async with operation(options, f"witness add {name}", or_own(package)) as rollout:
         in_use = await rollout.in_use()
         known = parsed(in_use).witnesses.get(name)
-        if known is not None and known.address != address:
+        rollout.text = cluster_file.with_witness_at(in_use, name, address, light)
+        if known not in (None, parsed(rollout.text).witnesses[name]):
             cure = "choose another name, or move it with `holdfast witness replace`"
             raise HoldfastError("the cluster has such a witness", place=name, cure=cure)
-        rollout.text = cluster_file.with_witness_at(in_use, name, address)
         await add_place(rollout, in_use, name)
     return 0
 
@@ -154,7 +159,13 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
 
 @framed
 async def replace_witness(
-    witness: str, package: Path | None = None, /, *, gone: bool = False, options: Options = USUAL
+    witness: str,
+    package: Path | None = None,
+    /,
+    *,
+    light: Light = NOT_LIGHT,
+    gone: bool = False,
+    options: Options = USUAL,
 ) -> int:
     """Move a witness to a new machine, under the same name and with new keys. Groups keep running.
 
@@ -177,9 +188,10 @@ async def replace_witness(
         if name not in parsed(in_use).witnesses:
             cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"
             raise HoldfastError("is no witness", place=name, cure=cure)
-        rollout.text = cluster_file.with_witness_at(in_use, name, address)
+        rollout.text = cluster_file.with_witness_at(in_use, name, address, light)
         folder, old = rollout.home.path, parsed(in_use).witnesses[name].address
-        await preview(rollout, *[f"{name} moves to {address}, with new keys."] * (address != old))
+        moves = parsed(rollout.text).witnesses[name] != parsed(in_use).witnesses[name]
+        await preview(rollout, *[f"{name} moves to {address}, with new keys."] * moves)
         # An earlier attempt may have retired the old machine; one that is shut out is left alone.
         left = key_list.stored(folder).left.get(name)
         gone = gone or left == old or name in key_list.shut_out(folder)
@@ -195,8 +207,9 @@ async def replace_witness(
             raise HoldfastError(f"is shut out, and runs on {address}", place=name, cure=cure)
         await rollout.prepare()
         if not new.runs:
-            if address != old:
+            if moves:
                 await retire_witness(rollout, in_use, name, options, gone=gone)
+            if address != old:
                 shutting_out.note_move(folder, name, old)
             cluster.absent.discard(name)
             if gone:

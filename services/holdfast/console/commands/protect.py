@@ -13,6 +13,7 @@ from holdfast.client.terminal import Console, plain
 from holdfast.console.config import verified
 from holdfast.console.frame.endings import require_terminal
 from holdfast.console.frame.results import framed
+from holdfast.console.protect import following, routing
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Found, as_name
 from holdfast.console.protect.guest.disks import Side
@@ -176,8 +177,10 @@ async def protect(
     /,
     *,
     address: str | None = None,
+    routed_by: str | None = None,
     group: str | None = None,
     nodes: str = "",
+    follow: bool = False,
     selection: Selection = WHOLE,
     moving: Moving = STAYING,
     dry_run: bool = False,
@@ -191,8 +194,8 @@ async def protect(
 
     The command finds the service's ports and data, checks the other nodes, and asks you to confirm.
     Only --move-data restarts a service, and a guest is never restarted. Run the command again after
-    an interruption, to copy a guest's definition to the other nodes, or to add paths with --data or
-    --leave. At the end, each standby rehearses the group.
+    an interruption, to copy a guest's definition to the other nodes, or to add units with --with
+    and paths with --data or --leave. At the end, each standby rehearses the group.
 
     The command exits with 0 if the service is protected, even if a rehearsal fails. It exits with 1
     if it refuses, you decline or data would be left behind, and 2 after an error.
@@ -204,11 +207,16 @@ async def protect(
         file.
     address
         A free address that moves with the service, such as 10.0.0.10/24.
+    routed_by
+        In a cloud, the command that has the provider route the address: aws-route, aws-elastic or
+        hetzner with its options, or your own program. `holdfast manual cloud` has the details.
     group
         The name of the group. The default is the name of the service.
     nodes
         The nodes that may run the group, separated by commas. The default is all, with this one
         first.
+    follow
+        Leave the unit running on every node, and move only the address, to a node where it works.
     dry_run
         Show the group, and change nothing.
     verbose
@@ -218,13 +226,17 @@ async def protect(
     timeout
         How long to wait for each step, such as 90s or 2m.
     """
-    options = _options(group, nodes, address, moving.checked(), selection)
+    options = _options(
+        group, nodes, routing.address_of(address, routed_by), moving.checked(), selection
+    )
     require_terminal(unless=yes or dry_run)
     console = plain()
     details = console if verbose else Console(quiet=True, markup=False)
     where = which.find()
     found = await find_whole(service, selection)
     _check_options(found, address, selection, moving)
+    if follow:
+        following.check_options(found, options)
     async with connected(where) as bus:
         now = await verified.fetch(bus, where)
         run = Run(
@@ -239,6 +251,9 @@ async def protect(
             timeout=timeout,
             max_downtime=moving.max_downtime,
         )
+        if follow:
+            return await following.protect(run, found, options)
+        following.refuse_takeover(now.cluster(), found)
         if isinstance(found.service, VmResource):
             return await run.guest(found, options, Switch(found.name, moving.newer))
         return await run.service(found, options)
@@ -247,20 +262,17 @@ async def protect(
 def _options(
     group: str | None,
     nodes: str,
-    address: str | None,
+    address: AddressResource | None,
     move: MoveOptions | None,
     selection: Selection,
 ) -> GroupOptions:
     if group is not None and group != as_name(group):
         raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
-    resource = None if address is None else AddressResource(address=address.strip())
-    if resource is not None and (fault := next(resource.faults(), None)):
-        raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
     names = list(dict.fromkeys(nodes.replace(",", " ").split()))
     return GroupOptions(
         group=group,
         nodes=names,
-        address=resource,
+        address=address,
         local_data=selection.local_data,
         move=move,
         leave=selection.left(),

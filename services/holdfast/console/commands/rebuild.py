@@ -11,6 +11,7 @@ from holdfast.client import recording
 from holdfast.client.arguments import Yes
 from holdfast.client.connection import state_folder
 from holdfast.client.terminal import report
+from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from holdfast.console.deploy import cluster_file, custody
 from holdfast.console.deploy.bundle import parsed
@@ -58,7 +59,8 @@ class How:
     new_records: bool = False
     """Create new ownership records because the old ones are lost, even though a leader answers."""
     discard: tuple[str, ...] = ()
-    """Ignore the copies of this host, whose rescue was a mistake. You can repeat this flag."""
+    """Give up this host's writes, when both a rescued host and its old cluster have written. You
+    can repeat this flag."""
 
 
 AS_FOUND = How()
@@ -75,8 +77,8 @@ async def rebuild(
     groups once. Otherwise the groups keep running. The keys are written to --state, by default a
     folder named after the cluster in your home folder. If the command is interrupted, run it again.
 
-    The command exits with 0 if the cluster is rebuilt or does not need it, 1 if you decline, and 2
-    after a refusal or an error.
+    The command exits with 0 if the cluster is rebuilt and healthy or needs no rebuild, 1 if you
+    decline or `holdfast status` still finds a problem, and 2 after a refusal or an error.
 
     Parameters
     ----------
@@ -99,6 +101,7 @@ async def rebuild(
     if not plan:
         text = cluster_file.with_machines(source.text(), addresses, how.fence)
         machines = await survivors.find(parsed(text), user)
+    resumed = plan is not None
     try:
         if plan:
             report("An interrupted rebuild goes on, with its plan.")
@@ -111,14 +114,9 @@ async def rebuild(
             await confirm("Rebuild it?", yes=yes, dry_run=options.dry_run)
             with exclusive(folder(home)):
                 plan = await _prepare(plan, home, machines, how, options)
-        await _carry_out(plan, home, how, options)
+        return await _carry_out(plan, home, how, options, resumed=resumed)
     except OSError as error:
         raise unwritable(Path(error.filename or home), error) from error
-    report(f"The cluster is rebuilt. Its folder is {home}", style="green")
-    for name in plan.absent:
-        report(f"When {name} has a machine again: holdfast replace {name} --state {home}")
-    custody.warn(home)
-    return 0
 
 
 async def _source(
@@ -164,6 +162,12 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
             f"the survivors are {', '.join(machines.survivors)}; give new addresses as NAME=ADDRESS"
         )
         raise HoldfastError("is not found at its address", place=name, cure=cure)
+    for name, survivor in machines.survivors.items():
+        newer = survivor.rebuilt().epoch > source.rebuilt().epoch and not survivor.mark().id
+        if newer and not source.mark().id and name not in how.discard:
+            cure = f"run `holdfast replace {source.place}` with the folder of that rebuild"
+            problem = f"belongs to the cluster from before the rebuild that {name} has had"
+            raise HoldfastError(problem, place=source.place, cure=cure)
     left, old = any(one.mark().id for one in machines.survivors.values()), parsed(source.text())
     plan = Plan(
         id=uuid7(),
@@ -182,9 +186,10 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
     if not (how.new_records or left):
         with source.keys() as keys:
             if any((await sighting.ask_leader(old, source.place, keys, up)).values()):
+                rebuild_plan.require_votes_of_survivors(old, machines)
                 return replace(plan, new_records=False)
-    rebuild_plan.require_all_voters(text, machines)
-    for name in (one for one in up if one not in machines.survivors):
+    # A light witness runs no groups, and has no majority once the survivors are halted.
+    for name in (n for n in up if n not in machines.survivors and not LightWitness.of(old, n)):
         problem = f"its old machine at {old.places()[name].address} is on, and may run groups"
         raise HoldfastError(problem, place=name, cure="switch it off, or leave it its place")
     chosen = sources.choose(parsed(text), machines.survivors, how.discard)
@@ -195,7 +200,8 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
 def _not_needed(plan: Plan, home: Path) -> NoReturn:
     for name in plan.blank:
         cure = f"run `holdfast replace {name}`; if these keys are outdated, give a new --state"
-        raise HoldfastError("has keys, and the cluster has a leader", place=str(home), cure=cure)
+        problem, command = "has keys, and the cluster has a leader", f"holdfast replace {name}"
+        raise HoldfastError(problem, place=str(home), cure=cure, command=command)
     report(f"nothing was changed: the cluster has a leader, and {home} has keys")
     report("For lost records give --new-records, and for outdated keys a new folder with --state.")
     raise Unchanged
@@ -224,14 +230,14 @@ async def _prepare(plan: Plan, home: Path, machines: Machines, how: How, options
     return plan
 
 
-async def _carry_out(plan: Plan, home: Path, how: How, options: Options) -> None:
+async def _carry_out(plan: Plan, home: Path, how: How, options: Options, *, resumed: bool) -> int:
     with exclusive(home):
         key_folder.put_in_place(home / NEW_KEYS, home, home / "before-rebuild" / plan.id)
     if not plan.new_records:
         await _with_old_records(plan, home, or_own(how.package), options)
     async with begin(options, "rebuild", or_own(how.package)) as rollout:
         if plan.new_records:
-            await recreating.start(rollout, plan)
+            await recreating.start(rollout, plan, resumed=resumed)
         bus, file = (await rollout.cluster()).bus, parsed(rollout.text)
         for count, one in list(enumerate(plan.rescues, 1))[plan.recorded :]:
             about = {"group": one.group, "node": one.node, "by": one.operator, "at": one.at}
@@ -242,6 +248,13 @@ async def _carry_out(plan: Plan, home: Path, how: How, options: Options) -> None
             bus, file, "rebuild", **about, discard=",".join(plan.discard), reason=plan.reason
         )
         delete_folder(home / rebuild_plan.FOLDER)
+        report(f"The cluster is rebuilt. Its folder is {home}", style="green")
+        custody.warn(home)
+        missing = key_folder.missing_channel_files(home, file)
+        healthy = await (await rollout.cluster()).conclude(missing)
+    for name in plan.absent:
+        report(f"When {name} has a machine again: holdfast replace {name} --state {home}")
+    return 0 if healthy else 1
 
 
 async def _with_old_records(plan: Plan, home: Path, package: Path | None, options: Options) -> None:

@@ -35,8 +35,8 @@ async def replace(
     The command needs a majority of the voters, and deletes no data. If the place is alive, only its
     lost copy, bus store or address is replaced. If the command is interrupted, run it again.
 
-    The command exits with 0 if the cluster is redundant again, 1 if you decline, and 2 after a
-    refusal or an error.
+    The command exits with 0 if the cluster is healthy again, 1 if you decline or `holdfast status`
+    still finds a problem, and 2 after a refusal or an error.
 
     Parameters
     ----------
@@ -56,13 +56,17 @@ async def replace(
             parsed(rollout.text), name, rollout.home.settings().ssh_user
         )
         job = Replacement(rollout, in_use, name, found, options)
+        await job.examine_light_witness(status)
         report("\n".join(job.plan(status)))
         await confirm(f"Replace {name}?", yes=yes, dry_run=options.dry_run)
         await job.carry_out(options.reason)
         if found is None:
-            report(f"If the old {name} is in other hands, see `Shut a place out` in docs/keys.md")
+            report(
+                f"If the old {name} is in other hands, "
+                "see `Shut a place out` in `holdfast manual keys`"
+            )
         custody.warn(rollout.home.path)
-    return 0
+        return 0 if await (await rollout.cluster()).conclude() else 1
 
 
 async def _status(rollout: Rollout) -> StatusReply:

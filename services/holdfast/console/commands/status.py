@@ -1,6 +1,7 @@
 """`holdfast status`: the cluster as its leading decider sees it."""
 
 import asyncio
+import contextlib
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -12,7 +13,6 @@ from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending
 from holdfast.bus.credentials import CredentialsMissing
 from holdfast.client import arguments, rehearsals, volume_view
-from holdfast.client.configurations import newest
 from holdfast.client.connection import (
     DEFAULT_CLUSTER,
     NoCluster,
@@ -21,19 +21,24 @@ from holdfast.client.connection import (
     Which,
     connected,
 )
-from holdfast.client.findings import Finding, findings, life
-from holdfast.client.leader import ELECTED_WITHIN, read_status
+from holdfast.client.findings import Finding, cures_of, findings, last_resorts, life
+from holdfast.client.leader import ELECTED_WITHIN, read_status, wall_time_of
 from holdfast.client.starting import STARTING, is_starting
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console, print_json
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
+from holdfast.console import verdict
+from holdfast.console.deploy import custody
 from holdfast.console.disaster import local
 from holdfast.errors import HoldfastError
 from holdfast.history import channels
+from holdfast.keys import clocks
+from holdfast.probes import ProbeName
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import NodeStatus, StatusReply
 
+CLOCK_WITHIN = 1.0
 WATCH_EVERY = 1.0
 WATCH_CHANNELS_EVERY = 15.0
 
@@ -97,8 +102,10 @@ async def _of_leader(where: Target, console: Console, *, json: bool, watch: bool
 
 async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int:
     reply = await _read(bus, where.cluster)
-    reports, notices = await _channels(bus, where.cluster, reply.configuration)
-    found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
+    reports, notices = await verdict.of_channels(bus, where.cluster, reply.configuration)
+    own = [*_own_keys(where.secrets), *await _own_clock(bus, reply)]
+    found = [*findings(reply), *notices, *(Finding(text, wrong=False) for text in own)]
+    found += verdict.of_light_witnesses(where.cluster, reply)
     lost = any(node.state == "dead" for node in reply.nodes)
     lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
     passing = any(one.wrong for one in found) and not lost and not lasting
@@ -135,7 +142,7 @@ async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
             try:
                 reply = await _read(bus, own, wait=0)
                 if monotonic() >= channels_due:
-                    _, notices = await _channels(bus, own, reply.configuration)
+                    _, notices = await verdict.of_channels(bus, own, reply.configuration)
                     channels_due = monotonic() + WATCH_CHANNELS_EVERY
                 live.update(_render(reply, [*findings(reply), *notices]), refresh=True)
             except Unreachable as error:
@@ -143,21 +150,25 @@ async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
             await asyncio.sleep(WATCH_EVERY)
 
 
-async def _channels(
-    bus: Bus, own: ClusterFile, applied: int
-) -> tuple[list[channels.ChannelReport], list[Finding]]:
-    """How the notification channels are, and what is to be told of them."""
-    try:
-        names = (await newest(bus, own, applied)).notifications.channels
-    except HoldfastError as error:
-        return [], [Finding(f"the state of notifications is unknown: {error.problem}", wrong=False)]
-    return await channels.check(bus, names)
-
-
-def _own_keys(folder: Path) -> list[Finding]:
-    """That the operator's own certificates end soon; nobody else sees them."""
+def _own_keys(secrets: Path) -> list[str]:
+    """Say which of the operator's keys expire soon or exist only once. No place can see that."""
     now = datetime.now(UTC)
-    return [Finding(f"{one.describe(now)}; {CURE}", wrong=False) for one in ending(folder, now)]
+    found = [f"{held.describe(now)}; {CURE}" for held in ending(secrets / "operator", now)]
+    with contextlib.suppress(HoldfastError, OSError):  # the commands that need the folder say so
+        found += [f"{text}: {cure}" for text, cure in custody.risks(secrets) or ()]
+    return found
+
+
+async def _own_clock(bus: Bus, reply: StatusReply) -> list[str]:
+    """Say so if the leader may refuse this machine's signatures, unless it is to blame itself."""
+    if ProbeName.CLOCK in reply.notice_probes.get(reply.leader, ()):
+        return []
+    return [
+        f"the clock of this machine is {clocks.OWN.against(leaders)} that of {reply.leader}, so "
+        f"{clocks.HARM}: find the wrong one, and {clocks.CURE}"
+        for leaders in await clocks.compare(lambda: wall_time_of(bus, reply.leader, CLOCK_WITHIN))
+        if leaders.beyond(clocks.TOO_FAR)
+    ]
 
 
 def _print_json(
@@ -168,6 +179,7 @@ def _print_json(
         "channels": reports,
         "wrong": [one.text for one in found if one.wrong],
         "critical": [{"text": one.text, "command": one.command} for one in found if one.command],
+        "cures": cures_of(found),
         "notes": [one.text for one in found if not one.wrong],
     }
     print_json(reply, **extra)
@@ -176,12 +188,13 @@ def _print_json(
 def _render(reply: StatusReply, found: list[Finding]) -> Group:
     notes = [f"[dim]· {escape(one.text)}[/]" for one in found if not one.wrong]
     wrong = [_wrong(one) for one in sorted(found, key=lambda one: bool(one.command)) if one.wrong]
-    verdict = notes + (wrong or ["[green]healthy[/]"])
+    wrong += map(escape, last_resorts(found))
+    ending = notes + (wrong or ["[green]healthy[/]"])
     head = f"cluster [bold]{reply.cluster}[/], led by {reply.leader} (term {reply.leader_term})"
     paths = [_paths(reply)] if reply.paths else []
     copies = [volume_view.volumes(reply.volumes)] if reply.volumes else []
     rehearsed = [_rehearsals(reply)] if reply.rehearsals else []
-    return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *rehearsed, *verdict)
+    return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *rehearsed, *ending)
 
 
 def _wrong(found: Finding) -> str:

@@ -43,7 +43,7 @@ async def try_(
         Print the findings as JSON.
     """
     async with connected(which) as bus:
-        reply = await _ask(bus, group)
+        reply = await ask_nodes(bus, group)
     console = Console()
     if isinstance(reply, Refused):
         raise Refusal(reply.reason)
@@ -59,7 +59,8 @@ async def try_(
     return 1 if any(one.unable for one in tried) else 0
 
 
-async def _ask(bus: Bus, group: str) -> TryReply | Refused:
+async def ask_nodes(bus: Bus, group: str) -> TryReply | Refused:
+    """Have the leader check and compare the group's nodes now. Raises Unreachable."""
     await await_leader(bus)
     try:
         reply: TryReply | Refused = await bus.request(

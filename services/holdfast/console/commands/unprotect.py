@@ -11,6 +11,8 @@ from holdfast.client.arguments import Reason, Timeout, Yes
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.leader import read_status
 from holdfast.client.terminal import Console, plain
+from holdfast.codes import Code
+from holdfast.console import verdict
 from holdfast.console.config import verified
 from holdfast.console.frame.endings import Unchanged, confirm, require_terminal
 from holdfast.console.frame.results import framed
@@ -19,7 +21,7 @@ from holdfast.console.protect.changing import AGAIN, GroupChange
 from holdfast.console.protect.guest.disks import Side
 from holdfast.console.protect.guest.switching import Switch
 from holdfast.console.protect.mover import LONGEST_MOVE
-from holdfast.console.unprotect import guest
+from holdfast.console.unprotect import following, guest
 from holdfast.console.unprotect import plan as plans
 from holdfast.console.unprotect.plan import Local, Plan
 from holdfast.errors import HoldfastError
@@ -78,6 +80,12 @@ async def unprotect(
     where = which.find()
     async with connected(where) as bus:
         now = await verified.fetch(bus, where)
+        change = GroupChange(
+            bus, where, console, group=group, now=now, command="unprotect", reason=reason
+        )
+        if following.only_follows(now.cluster(), group):
+            await following.remove(change, yes=yes, dry_run=dry_run, timeout=timeout)
+            return 0
         plan, switch = await _plan(bus, now, group, timeout), None
         if plan.parts.guest and not (plan.removed or list(plans.problems(plan))):
             switch = Switch(plan.parts.guest.domain, newer)
@@ -87,11 +95,9 @@ async def unprotect(
         problems = list(plans.problems(plan))
         _show(console, plan, problems)
         await confirm("Stop protecting it?", yes=yes, dry_run=dry_run, refused=bool(problems))
-        change = GroupChange(
-            bus, where, console, group=group, now=now, command="unprotect", reason=reason
-        )
         left = await Steps(change, plan, timeout=timeout, limit=max_downtime, switch=switch).run()
-    _conclude(console, plan, left)
+        _conclude(console, plan, left)
+        await verdict.mention(bus, where.cluster)
     return 1 if any(left.values()) else 0
 
 
@@ -106,7 +112,8 @@ async def _plan(bus: Bus, now: configurations.Revision, group: str, timeout: flo
     from holdfast.console.unprotect import host, steps
 
     cluster = now.cluster()
-    returned = any(one.reason.startswith(f"unprotect {group},") for one in now.history)
+    notes = (Code.UNPROTECTED.phrase.search(change.reason) for change in now.history)
+    returned = any(note["group"] == group for note in notes if note)
     if returned and group not in (*cluster.groups, *(cluster.unprotected or ())):
         raise Unchanged(f"{group} is no longer protected")
     parts = plans.parts_of(cluster, group)

@@ -12,18 +12,20 @@ from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console, print_json, report
 from holdfast.client.volumes import (
     NotThere,
+    ask_storage,
     served,
     serving,
     statuses,
     unknown,
 )
+from holdfast.codes import Code
 from holdfast.config.volume_check import copied, replicated
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console import volume_progress
 from holdfast.console.config import volumes
 from holdfast.console.frame.endings import Refusal, Unchanged, exit_code
 from holdfast.console.frame.results import framed, with_reason
-from holdfast.console.volume_progress import STALLED_AFTER, carry_out
+from holdfast.console.volume_progress import STALLED_AFTER, carry_out, report_answer
 from holdfast.structs import replace
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import (
@@ -33,9 +35,6 @@ from holdfast.wire.volumes import (
     ResizeVolume,
     ResolveSplit,
 )
-
-NOTHING_TO_GROW = "there is nothing to grow: it has"
-"""The answer for a volume of the configured size. DRBD has none, so its refusal stays one."""
 
 
 async def show(
@@ -228,16 +227,14 @@ async def resize(
     timeout
         How long to wait for the file system, such as 90s or 2m.
     """
-    console, changed = Console(soft_wrap=True), True
+    console = Console(soft_wrap=True)
     async with connected(which) as bus:
         request = ResizeVolume(volume=volume, operator=getpass.getuser())
-        try:
-            await carry_out(bus, (await serving(bus, volume)).node, request)
-        except Refusal as refusal:
-            if NOTHING_TO_GROW not in str(refusal):
-                raise
-            report(str(refusal))
-            changed = False
+        answer = await ask_storage(bus, (await serving(bus, volume)).node, request)
+        if changed := not Code.NOTHING_TO_GROW.applies(answer.code, answer.text):
+            report_answer(volume, answer)
+        else:
+            report(answer.text)
         cluster = (await configurations.fetch(bus)).cluster()
         if volume not in replicated(cluster):
             return exit_code(0, changed=changed)

@@ -10,6 +10,7 @@ from holdfast.client import snapshots
 from holdfast.client.arguments import Timeout, Yes
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.terminal import plain
+from holdfast.console import verdict
 from holdfast.console.frame.endings import agrees, confirm, require_terminal
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.restore import plan as plans
@@ -73,7 +74,9 @@ async def restore(
         offers = not (yes or keep or plan.unfinished)
         if offers and await agrees(offer):
             keep = f"before-restore-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
-        return 0 if await steps.carry_out(plan, keep) else 1
+        resumed = await steps.carry_out(plan, keep)
+        await verdict.mention(bus, where.cluster)
+        return 0 if resumed else 1
 
 
 def _check(snapshot: str | None, file: Path | None, keep: str | None, *, asks: bool) -> None:

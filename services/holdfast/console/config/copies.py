@@ -11,7 +11,7 @@ from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.config import ClusterFile
-from holdfast.console.config.plan import differences
+from holdfast.config.comparison import changes
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.wire.configurations import SLOTS
@@ -113,7 +113,11 @@ def agreed(base: ClusterFile, new: ClusterFile, files: Sequence[ClusterFile]) ->
 
 
 def _keys(old: ClusterFile, new: ClusterFile) -> list[str]:
-    return [one.key for one in differences(old, new)]
+    """Name what differs. A new order gets its own name, or it would cover the table's entries."""
+    return [
+        ".".join(change.key) + (" (order)" if change.reordered else "")
+        for change in changes(old, new)
+    ]
 
 
 def _touched(key: str, edits: Sequence[str]) -> bool:

@@ -14,7 +14,7 @@ from holdfast import checks
 from holdfast.config import hypervisor_agents, machines
 from holdfast.config.agent_table import why_no_proof
 from holdfast.config.capacity import place
-from holdfast.config.model import ClusterFile, Node
+from holdfast.config.model import ClusterFile, Followed, Node
 from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import (
     DirectoryVolume,
@@ -177,9 +177,17 @@ def _group(cluster: ClusterFile, name: str) -> Group:
     return Group(
         name=name,
         nodes=group.nodes,
-        policies=[*policies, back, *live],
+        policies=[*policies, *_follows(group.follows), back, *live],
         resources=[_resource(one, group.resources[one]) for one in starting_order(group.resources)],
     )
+
+
+def _follows(followed: Followed | msgspec.UnsetType) -> list[str]:
+    if not followed:
+        return []
+    running = [f"{name} runs" for name in (followed.unit, followed.process) if name]
+    passing = [f"this check passes: {_check(check)}" for check in followed.checks]
+    return [f"goes only where {condition}" for condition in (*running, *passing)]
 
 
 def _resource(name: str, resource: ResourceSection) -> Resource:
@@ -240,14 +248,13 @@ def _losses(cluster: ClusterFile) -> list[Loss]:
     cases |= {f"machine {name}": places for name, places in machines.named(cluster).items()}
     for case, lost in cases.items():
         left = [voter for voter in cluster.cluster.voters if voter not in lost]
-        kept = {group: node for group, node in homes.items() if node and node not in lost}
         unproven = any(
             machines.without_proof(cluster, node)
             or (case != lost[0] and machines.unprovable(cluster, node))
             for node in lost
             if node in cluster.nodes
         )
-        after = place(cluster, kept, lost)
+        after = place(cluster, homes, lost)
         majority = len(left) > len(cluster.cluster.voters) // 2
         found.append(
             Loss(
@@ -316,6 +323,8 @@ def _resource_lines(number: int, resource: Resource) -> Iterator[str]:
     if resource.kind == "systemd" and resource.stop_timeout == AS_THE_UNIT_ASKS:
         stop = f"the unit's own time, at most {stop},"
     yield f"     has {spelled(resource.start_timeout)} to start and {stop} to stop"
+    if resource.kind == "ocf":
+        yield "     times that the file does not name are longer if its agent advertises that"
     yield from (f"     check: {check}" for check in resource.checks)
     here = f"up to {resource.restarts} restarts here within {spelled(resource.restarts_within)}"
     yield f"     when it fails: {f'{here}, then ' if resource.restarts else ''}the group moves"

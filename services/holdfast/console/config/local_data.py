@@ -5,6 +5,7 @@ import asyncio
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.config import ClusterFile, moving
+from holdfast.config.comparison import same
 from holdfast.kinds.adoptable import needs_its_data, stays_behind
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
@@ -32,7 +33,7 @@ async def warnings(bus: Bus, old: ClusterFile, new: ClusterFile) -> list[str]:
     asked = [
         asyncio.create_task(ask(group, name, resource))
         for group, config in new.groups.items()
-        if len(config.nodes) > 1 and config != old.groups.get(group)
+        if len(config.nodes) > 1 and not same(config, old.groups.get(group))
         for name, resource in config.resources.items()
         if isinstance(resource, ContainerResource | SystemdResource) and needs_its_data(resource)
     ]

@@ -7,7 +7,9 @@ import msgspec
 
 from holdfast.channels import registry
 from holdfast.config import ClusterFile
-from holdfast.config.model import Group, ProcessResource, VolumeResource
+from holdfast.config.comparison import Change, changes, same
+from holdfast.config.model import Group, ProcessResource, Resource, VolumeResource
+from holdfast.config.ordering import starting_order
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.vm.section import VmResource
 
@@ -31,28 +33,16 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
 
 def differences(old: ClusterFile, new: ClusterFile) -> list[Difference]:
     """Every key that differs; a table that one of them lacks is one difference."""
-    return list(_differing("", msgspec.to_builtins(old), msgspec.to_builtins(new)))
+    return [_described(change) for change in changes(old, new)]
 
 
-def _differing(key: str, old: Any, new: Any) -> Iterator[Difference]:
-    if old == new and not _reordered(key, old, new):
-        return
-    if not (isinstance(old, dict) and isinstance(new, dict)):
-        shown = _as_secret if registry.is_secret(key) else _as_text
-        yield Difference(key=key, old=shown(old), new=shown(new))
-        return
-    if _reordered(key, old, new):
-        yield Difference(key=key, old=", ".join(old), new=", ".join(new))
-    for name in dict.fromkeys([*old, *new]):
-        yield from _differing(f"{key}.{name}" if key else name, old.get(name), new.get(name))
-
-
-def _reordered(key: str, old: Any, new: Any) -> bool:
-    """Resources start in the order of the file."""
-    if not key.endswith(".resources") or not isinstance(old, dict) or not isinstance(new, dict):
-        return False
-    both = [name for name in old if name in new]
-    return both != [name for name in new if name in old]
+def _described(change: Change) -> Difference:
+    key = ".".join(change.key)
+    if change.reordered:
+        return Difference(key=key, old=", ".join(change.old), new=", ".join(change.new))
+    shown = _as_secret if registry.is_secret(key) else _as_text
+    old, new = msgspec.to_builtins((change.old, change.new))
+    return Difference(key=key, old=shown(old), new=shown(new))
 
 
 def _as_secret(value: Any) -> str:
@@ -162,7 +152,7 @@ def _removed(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
         if name not in new.notifications.channels:
             yield f"removes the notification channel {name}"
     for name, node in new.nodes.items():
-        if name in old.nodes and old.nodes[name].fence != node.fence:
+        if name in old.nodes and not same(old.nodes[name].fence, node.fence):
             yield (
                 f"checks the fence devices of {name} on every voter, then uses them"
                 if node.fence
@@ -217,17 +207,13 @@ def _later(old: ClusterFile, new: ClusterFile, answer: dict[str, Any]) -> Iterat
         stays = before.get(name) is not None and before[name] == after[name]
         if stays and name in old.groups:
             elsewhere = before[name] not in group.nodes
-            if elsewhere or _started_otherwise(old.groups[name], group):
+            if elsewhere or not same(_as_started(old.groups[name]), _as_started(group)):
                 yield name
 
 
-def _started_otherwise(old: Group, new: Group) -> bool:
-    return _as_started(old) != _as_started(new)
-
-
-def _as_started(group: Group) -> list[tuple[str, object]]:
-    """Its resources in order, without the keys that count at once."""
-    return [(name, one.as_started()) for name, one in group.resources.items()]
+def _as_started(group: Group) -> dict[str, Resource]:
+    """Return the resources in starting order, without the keys that count at once."""
+    return {name: group.resources[name].as_started() for name in starting_order(group.resources)}
 
 
 def _disturbing(answer: dict[str, Any], *, moves: bool) -> Iterator[tuple[str, bool]]:

@@ -12,8 +12,9 @@ from holdfast.bus.bus import Bus
 from holdfast.client import configurations, migrations
 from holdfast.client.connection import Target
 from holdfast.client.leader import status_where
+from holdfast.client.presence import heard
 from holdfast.clock import monotonic
-from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.console.config import copies, verified, versions
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file
@@ -55,7 +56,7 @@ async def send(
 
     first = not now.number and not now.doubt and now.text != new.text
     configuration = signed(new.text, now.latest + 1 + first, reason)
-    if unusable := await _unusable(bus, now.cluster(), new.cluster, configuration):
+    if unusable := await _unusable(bus, now, new, configuration):
         console.print(Text("\n".join(f"refused: {one}" for one in unusable), "bold red"))
         return False
     if first:
@@ -81,7 +82,8 @@ async def send(
         names = ", ".join(one.node for one in status.nodes if one.state == "alive")
         took = monotonic() - began
         details.print(Text(f"in use on {names} after {took:.1f} s", "green"))
-        if away := [one.node for one in status.nodes if one.state != "alive"]:
+        known = dict.fromkeys([*(one.node for one in status.nodes), *status.silent_voters])
+        if away := [place for place in known if not heard(status, new.cluster, place)]:
             console.print(f"{', '.join(away)} will get it after returning")
         return True
     late = await status_where(bus, lambda _: True, 1.0)
@@ -91,13 +93,14 @@ async def send(
 
 
 async def _unusable(
-    bus: Bus, old: ClusterFile, new: ClusterFile, configuration: Configuration
+    bus: Bus, now: configurations.Revision, wanted: New, configuration: Configuration
 ) -> list[str]:
     """What the places have against changed fence devices and watchdogs, or against new keys."""
+    old, new = now.cluster(), wanted.cluster
     before = {name: (node.fence, node.watchdog) for name, node in old.nodes.items()}
     after = {name: (node.fence, node.watchdog) for name, node in new.nodes.items()}
-    keys = versions.first_used(old, new)
-    if before == after and not keys:
+    keys = versions.first_used(now.text, wanted.text)
+    if same(before, after) and not keys:
         return []
     replies = await configurations.ask_places(bus, new.places(), configuration)
     problems = {name: reply.problems for name, reply in replies.items()}

@@ -16,6 +16,7 @@ from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.configurations import Revision
 from holdfast.client.connection import Target, Which, connected
+from holdfast.config.comparison import same
 from holdfast.console.config import copies
 from holdfast.console.provision.credentials import seed_file
 from holdfast.console.provision.files import write
@@ -168,7 +169,7 @@ class Verifier:
         if found.digest in (copies.seen(self._secrets) or ()):
             return True
         try:
-            return found.cluster() == self._where.cluster
+            return same(found.cluster(), self._where.cluster)
         except HoldfastError:
             return False
 

@@ -1,62 +1,118 @@
-"""The keys of the cluster file that earlier versions do not know. Pure.
+"""Tells which version first knew each key of the cluster file, and refuses keys that come too soon.
 
-A place that cannot read one configuration follows none of the later ones. So the first use of such
-a key needs the word of every place.
+A place that cannot read one configuration follows none of the later ones. So the first use of a new
+key needs the word of every place.
+
+`released_keys.toml` is generated from the models of the released versions. A key that it lacks is
+new in this version. Keys are named by their table, as in `nodes.fence.agent`,
+`resources[systemd].triggers`, `checks[handshake]` and `cluster.profile=fast`.
 """
 
+import re
+import tomllib
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache
+from importlib import metadata
+from pathlib import Path
+from typing import Any
 
-import msgspec
+from msgspec import inspect
 
-from holdfast.config import ClusterFile
-from holdfast.kinds.vm.section import VmResource
+from holdfast.config.decode import fit
+from holdfast.config.load import understood
+from holdfast.config.model import Check, ClusterFile
 
-SINCE = {
-    "rehearse_every": "0.6.0",
-    "rehearse_without": "0.6.0",
-    "live_migration": "0.7.0",
-    "state_volume": "0.7.0",
-    "managed": "0.7.0",
-    "migration_port": "0.7.0",
-    "triggers": "1.0.0",
-    "host_name": "1.0.0",
-    "handshake": "1.0.0",
-    "accept_unproven_off": "1.1.0",
-    "client_ports": "1.1.0",
-    "filesystem_failed": "1.1.0",
-}
-"""By key, kind of check, or cause in `report_only`: the first version that knows it."""
+RELEASED_KEYS = Path(__file__).with_name("released_keys.toml")
+_ASSUMED = "0.5.0"
+"""Every place is assumed to know the keys of this version. Commands such as `unprotect` write them,
+and must work while a place is down."""
 
 
-def first_used(old: ClusterFile, new: ClusterFile) -> list[str]:
-    """The keys of `SINCE` in `new` of whose version `old` has no key."""
-    known = {SINCE[key] for key in _used(old)}
-    return [key for key in _used(new) if SINCE[key] not in known]
+def since(key: str) -> str:
+    """Return the first version that knows a key."""
+    return _released().get(key) or metadata.version("holdfast")
+
+
+def first_used(old: bytes, new: bytes) -> list[str]:
+    """Return the keys of `new` that need a later version than `old` does, the newest last."""
+    known = max(map(_rank, [_ASSUMED, *map(since, used(old))]))
+    later = {key: rank for key in used(new) if (rank := _rank(since(key))) > known}
+    outermost = (key for key in later if key.rpartition(".")[0] not in later)
+    return sorted(outermost, key=later.__getitem__)
 
 
 def refusals(
     keys: Sequence[str], problems: Mapping[str, Sequence[str]], places: Collection[str]
 ) -> Iterator[str]:
-    """Why `keys` cannot be used yet. `problems`: what each place that answered has against them."""
+    """Yield why `keys` cannot be used yet. `problems` has the objections of the places that answer.
+
+    An earlier version sends no code for an unknown key, but its objection names that key.
+    """
     for place in places if keys else ():
-        needs = f"`{keys[-1]}` needs {SINCE[keys[-1]]} on every place"
         if place not in problems:
             silent = f"{place} does not answer, so its version is not known"
-            yield f"{silent}: {needs}; apply this when it is back"
-        elif any(key in problem for key in keys for problem in problems[place]):
-            yield f"{place} has an earlier version: {needs}; run `holdfast upgrade` first"
+            yield f"{silent}: {_needs(keys[-1])}; apply this when it is back"
+        elif named := [key for key in keys if _word(key) in " ".join(problems[place]).lower()]:
+            cure = "run `holdfast upgrade` first"
+            yield f"{place} has an earlier version: {_needs(named[-1])}; {cure}"
 
 
-def _used(cluster: ClusterFile) -> list[str]:
-    """In the order of `SINCE`."""
-    groups = cluster.groups.values()
-    guests = (r for one in groups for r in one.resources.values() if isinstance(r, VmResource))
-    devices = (device for node in cluster.nodes.values() for device in node.fence)
-    tables = [cluster.cluster, *groups, *guests, *devices]
-    unset = msgspec.UNSET
-    used = {key for key in SINCE for one in tables if getattr(one, key, unset) is not unset}
-    for resource in (r for one in groups for r in one.resources.values()):
-        used |= {key for key in ("triggers", "host_name") if getattr(resource, key, None)}
-        used |= {str(check.__struct_config__.tag) for check in resource.checks}
-    used.update(cluster.monitor.causes_to_report())
-    return [key for key in SINCE if key in used]
+def used(text: bytes) -> list[str]:
+    """Return the keys that a file has. One with its default value counts, since it must be read."""
+    read = understood(text, "the cluster file")
+    written = fit(read.file.tree, ClusterFile, read.file.typed).value
+    keys = list(_keys(written, inspect.type_info(ClusterFile), ""))
+    keys += [f"monitor.report_only={cause}" for cause in read.cluster.monitor.causes_to_report()]
+    return list(dict.fromkeys(keys))
+
+
+def _keys(value: Any, kind: inspect.Type, key: str) -> Iterator[str]:
+    """Yield the keys within a value, if it is of this type."""
+    match kind, value:
+        case inspect.Metadata(type=inner), _:
+            yield from _keys(value, inner, key)
+        case inspect.UnionType(types=choices), _:
+            for choice in choices:
+                yield from _keys(value, choice, key)
+        case inspect.ListType(item_type=inner), list():
+            for entry in value:
+                yield from _keys(entry, inner, key)
+        case inspect.DictType(value_type=inner), dict():
+            for entry in value.values():
+                yield from _keys(entry, inner, key)
+        case inspect.LiteralType(values=values), _ if value in values:
+            yield f"{key}={value}"
+        case inspect.EnumType(), str():
+            yield f"{key}={value}"
+        case inspect.StructType() as table, dict() if value.get(table.tag_field) == table.tag:
+            if table.tag is not None:
+                key = f"{key.rpartition('.')[2]}[{table.tag}]"
+                if not table.cls.__module__.startswith("holdfast."):
+                    # The keys of a kind from another package have the versions of that package.
+                    yield from _keys(value.get("checks"), inspect.type_info(list[Check]), "checks")
+                    return
+                yield key
+            for field in table.fields:
+                if field.encode_name in value:
+                    inner_key = f"{key}.{field.encode_name}".removeprefix(".")
+                    yield inner_key
+                    yield from _keys(value[field.encode_name], field.type, inner_key)
+
+
+@cache
+def _released() -> dict[str, str]:
+    added = tomllib.loads(RELEASED_KEYS.read_text("utf-8"))
+    return {key: version for version, keys in added.items() for key in keys.split()}
+
+
+def _rank(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)[:3]]
+
+
+def _word(key: str) -> str:
+    """Return the last part of a key, which is what the author of the file wrote."""
+    return re.split(r"[.=\[]", key.removesuffix("]"))[-1]
+
+
+def _needs(key: str) -> str:
+    return f"`{_word(key)}` needs {since(key)} on every place"

@@ -16,6 +16,7 @@ from holdfast.client.connection import Unreachable
 from holdfast.client.leader import status_where
 from holdfast.client.volumes import ask_storage
 from holdfast.clock import monotonic
+from holdfast.config.comparison import same
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volume_check import mounting, replicated
@@ -57,7 +58,7 @@ def problems(
     found: list[Problem] = []
     for name, after in new.volumes.items():
         before, key = old.volumes.get(name), f"volumes.{name}"
-        if before is None or before == after:
+        if before is None or same(before, after):
             continue
         if type(before) is not type(after):
             problem = "the driver of a volume cannot be changed"
@@ -183,7 +184,7 @@ def _settings(name: str, before: ReplicatedVolume, after: ReplicatedVolume) -> I
         elif was != member:
             yield (
                 f"changes how the copy of {name} on {node} is reached, when its data path is next "
-                "started (docs/volumes.md says when)"
+                "started (`holdfast manual volumes` says when)"
             )
 
 

@@ -61,7 +61,7 @@ def require_before_issuing(
     """Refuses unless the places accept what the key folder's authority would issue now."""
     now = datetime.now(UTC)
     authority = None if new_authority else _first(read_file(keys / "ca/ca.pem"))
-    ends = now + timedelta(days=certificates.LEAF_DAYS)
+    ends = now + timedelta(days=certificates.days_of(keys))
     offer = Offer("certificates that are issued now", now - certificates.SKEW, ends, authority)
     _require([offer], _members(keys, places), "and run this command again")
 

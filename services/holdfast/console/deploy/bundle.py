@@ -8,6 +8,7 @@ import time
 import zipfile
 import zlib
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 from msgspec import UNSET
@@ -15,6 +16,7 @@ from msgspec import UNSET
 from holdfast.applied.signed import digest
 from holdfast.config import machines
 from holdfast.config.examination import monitor_host
+from holdfast.config.light_witness import LightWitness
 from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile
@@ -47,7 +49,7 @@ def services(cluster: ClusterFile, place: str) -> list[str]:
     # Two notifiers, so that the loss of either place is still reported.
     notifier = ["notifier"] if place in cluster.cluster.voters[-2:] else []
     host = ["storage_replication", "monitor", "recovery"] if place in cluster.nodes else []
-    web = ["web"] if place in serving(cluster.web, cluster.cluster.voters) else []
+    web = ["web"] if place in serving(cluster.web, cluster.full_voters()) else []
     return ["bus", "failover_decider", *notifier, *host, *web]
 
 
@@ -62,12 +64,14 @@ def make(
 ) -> Files:
     """With a Compose project if there is an `image`, else with systemd units.
 
+    The bundle of a light witness has neither.
     `no_operator`: the place is to delete the operator's key that it was given.
     `chooses_watchdogs`: a virtual machine refuses a watchdog that counts as a proof by default.
     """
     cluster = parsed(text)
     member, wanted = cluster.places()[place], services(cluster, place)
     supervision = _project(place, wanted, image) if image else _units()
+    supervision = {} if LightWitness.of(cluster, place) else supervision
     fixed = {".".join(key): value for key, value in layout(cluster).items() if value is not UNSET}
     node = cluster.nodes.get(place)
     manifest = Manifest(
@@ -105,32 +109,38 @@ def _project(place: str, wanted: list[str], image: str) -> Files:
 
 def save(path: Path, files: Files) -> None:
     """For its owner alone, since it holds keys. Raises HoldfastError."""
-    with replacing(path) as file, tarfile.open(fileobj=file, mode="w:gz") as tar:
+    with replacing(path) as file:
+        file.write(packed(files))
+
+
+def packed(files: Files) -> bytes:
+    """Return the content of the bundle's file."""
+    with tarfile.open(fileobj=(file := io.BytesIO()), mode="w:gz") as tar:
         for name, text in files.items():
             entry, content = tarfile.TarInfo(name), as_bytes(text)
             entry.size, entry.mode, entry.mtime = len(content), 0o600, int(time.time())
             tar.addfile(entry, io.BytesIO(content))
+    return file.getvalue()
 
 
-def read(path: Path) -> Files:
+def read(path: Path | BinaryIO) -> Files:
     """All of it or nothing. Raises HoldfastError."""
+    name = str(path) if isinstance(path, Path) else "the bundle"
     try:
         files = _unpacked(path)
         manifest = msgspec.json.decode(files[MANIFEST], type=Manifest)
     except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error) as error:
         cure = "copy PLACE.tar.gz from the folder of `holdfast init` again"
-        raise HoldfastError(
-            f"is not a complete bundle: {error}", place=str(path), cure=cure
-        ) from error
+        raise HoldfastError(f"is not a complete bundle: {error}", place=name, cure=cure) from error
     if manifest["format"] > FORMAT:
         cure = "install that version here, and join with it"
-        raise HoldfastError("was made by a newer version", place=str(path), cure=cure)
+        raise HoldfastError("was made by a newer version", place=name, cure=cure)
     return files
 
 
-def _unpacked(path: Path) -> Files:
-    with gzip.open(path) as packed:
-        raw = packed.read(MOST_BYTES + 1)
+def _unpacked(path: Path | BinaryIO) -> Files:
+    with gzip.open(path) as file:
+        raw = file.read(MOST_BYTES + 1)
     if len(raw) > MOST_BYTES:
         raise ValueError("it is too large")
     files = {}

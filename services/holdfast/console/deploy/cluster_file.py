@@ -8,9 +8,10 @@ import tomlkit
 from tomlkit.exceptions import ParseError
 
 from holdfast.channels.mail import is_address
+from holdfast.config.light_witness import PORTS, default_port
 from holdfast.config.load import understood
 from holdfast.config.model import Profile
-from holdfast.console.deploy.flags import NO_MAILING, Fencing, Mailing
+from holdfast.console.deploy.flags import NO_MAILING, NOT_LIGHT, Fencing, Light, Mailing
 from holdfast.console.deploy.machine import as_bytes
 from holdfast.errors import HoldfastError
 from holdfast.parsing.text import decoded_loosely
@@ -29,6 +30,7 @@ def new_cluster(
     lease_only: bool,
     profile: Profile | None,
     mailing: Mailing = NO_MAILING,
+    light: Light = NOT_LIGHT,
 ) -> str:
     """A file without groups. Raises HoldfastError."""
     hosts = [pair(one, "--node") for one in nodes]
@@ -37,13 +39,16 @@ def new_cluster(
     if len(set(names)) < len(names):
         raise HoldfastError("two places have one name", place="--node", cure="rename one of them")
     if len(names) < 3:
-        cure = "give two hosts and a --witness, or three hosts"
+        cure = "give two hosts and a --witness, or three hosts: see `holdfast manual witness`"
         raise HoldfastError("a majority needs three places", place="--node", cure=cure)
     if not (fencing.fence or fencing.watchdog or lease_only):
         raise HoldfastError(
             "nothing could prove that a silent host is off",
             place="--node",
-            cure="give --fence for each host, or --watchdog, or --lease-only: see docs/fencing.md",
+            cure=(
+                "give --fence for each host, or --watchdog, or --lease-only: "
+                "see `holdfast manual fencing`"
+            ),
         )
     votes = 5 if len(names) >= 5 else 3
     voters = [place for place, _ in hosts[: votes - len(witnesses)] + witnesses]
@@ -55,6 +60,9 @@ def new_cluster(
     tree = {"cluster": cluster, "nodes": _nodes(dict(hosts), fencing)}
     if witnesses:
         tree["witnesses"] = {place: {"address": address} for place, address in witnesses}
+        _set_kind(tree["witnesses"][names[-1]], name, light)
+    elif light != NOT_LIGHT:
+        raise HoldfastError("there is no witness", place="--witness-as", cure="give --witness too")
     if mailing != NO_MAILING:
         tree["notifications"] = {"channels": {"mail": _mail(mailing)}}
     return _HEADER + _checked(tree)
@@ -84,7 +92,7 @@ def without_node(text: str, name: str) -> str:
     return _checked(tree)
 
 
-def with_witness_at(text: str, name: str, address: str) -> str:
+def with_witness_at(text: str, name: str, address: str, light: Light = NOT_LIGHT) -> str:
     """With a witness at that address, new or not. Raises HoldfastError."""
     tree = _document(text)
     if "witnesses" not in tree:
@@ -92,7 +100,32 @@ def with_witness_at(text: str, name: str, address: str) -> str:
     elif name not in tree["witnesses"]:
         tree["witnesses"][name] = {"address": address}
     tree["witnesses"][name]["address"] = address
+    _set_kind(tree["witnesses"][name], str(tree["cluster"]["name"]), light)
     return _checked(tree)
+
+
+def _set_kind(witness: dict[str, Any], cluster: str, light: Light) -> None:
+    """Change how a witness runs. What the flags do not name stays as it is."""
+    was, port = witness.get("runs_as", "system"), light.witness_port
+    kind = light.witness_as or was
+    if kind == "system":
+        if port is not None:
+            cure = "give --witness-as container, or --witness-as user"
+            raise HoldfastError("is only for a light witness", place="--witness-port", cure=cure)
+        for key in ("runs_as", "rescue_port", "bus") if was != kind else ():
+            witness.pop(key, None)
+        return
+    witness["runs_as"] = kind
+    if port is None and was != "system":
+        return
+    port = default_port(cluster) if port is None else port
+    if not 1024 <= port <= 65_536 - PORTS:
+        cure = f"give one from 1024 to {65_536 - PORTS}"
+        raise HoldfastError("is no port for an ordinary user", place="--witness-port", cure=cure)
+    bus = tomlkit.inline_table()
+    bus.update(client_port=port, route_port=port + 1, monitor_port=port + 3)
+    witness.pop("bus", None)
+    witness.update(rescue_port=port + 2, bus=bus)
 
 
 def with_machines(text: str, addresses: dict[str, str], fence: Sequence[str]) -> str:

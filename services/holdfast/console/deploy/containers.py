@@ -163,7 +163,9 @@ def _try(files: Files, image: str) -> None:
         output = in_image(image, script, options=(f"--volume={name}:{ETC}:ro,Z",))
     # An override may give the decider agents and secret files that this container lacks.
     if manifest["voter"] and not any(ETC.glob("*compose.override.y*ml")):
-        cure = f"add it to {image}: see `Fence devices and watchdogs` in docs/containers.md"
+        cure = (
+            f"add it to {image}: see `Fence devices and watchdogs` in `holdfast manual containers`"
+        )
         judge_fencing(output, state_folder(), cure)
 
 

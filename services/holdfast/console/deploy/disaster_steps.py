@@ -40,6 +40,7 @@ from holdfast.console.deploy.machine import (
 from holdfast.console.deploy.steps import MARK, Files, bus_is_well, manifest_of, unpack
 
 PROGRESS, REBUILT = "recovery/rescued.json", "secrets/rebuilt.json"
+TROUBLES = "notifier/troubles.json"
 BUS_WITHIN, MOST_BYTES = 20.0, 1 << 20
 _SURVEYED = (
     MARK,
@@ -52,7 +53,7 @@ _SURVEYED = (
 )
 _OF_OLD_RECORDS = (
     "failover_decider",
-    "notifier",
+    "notifier/*",
     "*/spool",
     "configuration.json",
     "*/configuration.json",
@@ -125,20 +126,36 @@ def follow_mark(environment: str, host: bool) -> None:
 
 def halt(mark: str, environment: str, host: bool) -> None:
     """Take the place out of its cluster, and wait until its groups have stopped."""
-    state, deadline = _state(), time.monotonic() + INSTALL_WITHIN
-    write_file(state / MARK, mark, 0o644)
-    run("sync", "--file-system", state)
+    _write_mark(mark)
     follow_mark(environment, host)
-    answers_by = time.monotonic() + STEP_WITHIN
-    while host:
+    if host:
+        _await_phases(mark, [])
+
+
+def resume(mark: str, groups: list[str]) -> None:
+    """Give a halted host a mark that rescues these groups, and wait until they run."""
+    _write_mark(mark)
+    _await_phases(mark, groups)
+
+
+def _write_mark(mark: str) -> None:
+    write_file(_state() / MARK, mark, 0o644)
+    run("sync", "--file-system", _state())
+
+
+def _await_phases(mark: str, active: list[str]) -> None:
+    """Wait until recovery follows the mark, runs the `active` groups, and runs no others."""
+    state, began = _state(), time.monotonic()
+    while True:
         progress = json.loads(read_file(state / PROGRESS) or "{}")
         answered = progress.get("mark") == json.loads(mark)["id"]
-        if answered and set(progress["phases"].values()) <= {"stopped"}:
+        phases = progress.get("phases", {}).items()
+        if answered and all(now == ("active" if g in active else "stopped") for g, now in phases):
             return
-        if time.monotonic() > (deadline if answered else answers_by):
+        if time.monotonic() - began > (INSTALL_WITHIN if answered else STEP_WITHIN):
             why = "; ".join(progress["problems"].values()) if answered else "recovery is silent"
             cure = "see recovery's log there, or reboot that host, and run the command again"
-            raise Failed(f"its groups have not stopped: {why}", cure)
+            raise Failed(f"its groups have not {'started' if active else 'stopped'}: {why}", cure)
         time.sleep(POLL)
 
 
@@ -182,6 +199,8 @@ def reset(files: Files) -> None:
     with contextlib.suppress(FileNotFoundError):  # the operator's own files stay there
         shutil.copytree(ETC / "secrets", aside / "secrets")
     for path in (path for pattern in _OF_OLD_RECORDS for path in list(state.glob(pattern))):
+        if path == state / TROUBLES and '"rebuilt_at":' in read_file(path):
+            continue  # that version tells people of the end of these troubles
         target = aside / path.relative_to(state)
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.move(path, target)

@@ -1,10 +1,13 @@
 """The places of a rollout, and what it does differently under systemd and in containers."""
 
 import asyncio
+import contextlib
+import json
 import re
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
+from importlib.metadata import version
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -13,15 +16,18 @@ from holdfast.config import ClusterFile
 from holdfast.console.deploy import containers, installer, prerequisites, releases, wheels
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.home import Home
+from holdfast.console.deploy.light_remote import LightRemote
 from holdfast.console.deploy.machine import PACKAGED_WHEELS, RELEASES
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.steps import Files, Found
 from holdfast.console.progress import Progress
+from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
 
 T = TypeVar("T")
 OWN_WHEELS = Path(sys.prefix, releases.KEPT_WHEELS)
+LAST_PACKAGE = "package.json"
 
 
 @dataclass
@@ -40,6 +46,11 @@ class Place:
     def runs(self) -> bool:
         """Whether Holdfast did when it was found."""
         return bool(self.found["running"])
+
+    @property
+    def light(self) -> bool:
+        """Whether it is a light witness, whose `environment` is only a version."""
+        return isinstance(self.remote, LightRemote)
 
 
 async def on_each(
@@ -105,8 +116,12 @@ class Systemd:
 
     steps: Steps = installer
 
-    def __init__(self, package: Path | None) -> None:
-        """Without `package`, that of the deb or rpm here, if it is this command's version."""
+    def __init__(self, package: Path | None, note: Path | None = None) -> None:
+        """Without `package`, that of the deb or rpm here, if it is this command's version.
+
+        The file `note` remembers the last package that was named, for later blank machines.
+        """
+        self._named, self._note = package if package != OWN_WHEELS else None, note
         self._packaged = package is None and prerequisites.packaged()
         self._equips = self._packaged or package == OWN_WHEELS
         source = PACKAGED_WHEELS if self._packaged else package
@@ -120,7 +135,7 @@ class Systemd:
     async def require(self, place: Place, *, upgrade: bool) -> None:
         """Refuses a machine that lacks what `provide` needs. Changes nothing."""
         found, package = place.found, self._package
-        if package is None or self._stays(found, upgrade=upgrade):
+        if package is None or place.light or self._stays(found, upgrade=upgrade):
             return
         runs, ours = wheels.version_of(found["environment"]), package["release"].partition("-")[0]
         if self._packaged and _numbers(runs) > _numbers(ours):
@@ -129,13 +144,17 @@ class Systemd:
             raise HoldfastError(problem, place=place.name, cure=cure)
         fit = (one for one in found["releases"] if str(RELEASES / one) not in self._unfit(found))
         if not any(one.startswith(package["release"]) for one in fit):
+            _require_processor(place, package)
             await place.remote.run(releases.require_python, list(package["wheels"]))
 
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The environment that the place is to run, installed if need be."""
-        found, package = place.found, self._package
-        if self._stays(found, upgrade=upgrade):
+        found = place.found
+        if place.light and upgrade and self._package:
+            return self._package["release"].partition("-")[0]
+        if place.light or self._stays(found, upgrade=upgrade):
             return found["environment"]
+        package = self._package or (None if upgrade else self._last_named())
         if package is None:
             cure = "name the wheel, or folder of wheels, of the cluster's version"
             problem = "has no Holdfast yet"
@@ -150,8 +169,21 @@ class Systemd:
         if release not in found["releases"]:
             report(f"{place.name}: installing {package['release']}")
             needed = wheels.for_python(package, python)
+            if not host:  # a host keeps its wheels, to install any other machine after a disaster
+                needed = wheels.for_processor(needed, found.get("processor", ""))
             await place.remote.run(releases.install, needed, release, host)
+        if self._named and self._note:
+            with contextlib.suppress(HoldfastError):  # a later command then asks for the package
+                write(self._note, json.dumps([str(self._named.absolute()), package["release"]]))
         return str(RELEASES / release)
+
+    def _last_named(self) -> wheels.Package | None:
+        """The package that the places were given last, if it is still there and unchanged."""
+        with contextlib.suppress(HoldfastError, OSError, ValueError, TypeError):
+            path, release = json.loads(self._note.read_bytes() if self._note else "")
+            package = read_package(Path(path))
+            return package if package["release"] == release else None
+        return None
 
     def _stays(self, found: Found, *, upgrade: bool) -> bool:
         """Whether the place keeps its environment. Only `upgrade` changes a version that works."""
@@ -174,6 +206,16 @@ class Systemd:
 
     def upgraded(self) -> None:
         """The folder keeps no version."""
+
+
+def _require_processor(place: Place, package: wheels.Package) -> None:
+    theirs, built = place.found.get("processor"), wheels.processors(package["wheels"])
+    if theirs and built and theirs not in built:
+        problem = f"has the architecture {theirs}, and the wheels are for {' and '.join(built)}"
+        cure = "use Holdfast's deb or rpm, which has wheels for x86_64 and aarch64"
+        if theirs.startswith("32-bit"):
+            cure = "install a 64-bit system there"
+        raise HoldfastError(problem, place=place.name, cure=cure)
 
 
 def _numbers(release: str) -> list[int]:
@@ -201,6 +243,8 @@ class Compose:
 
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The image that the place is to run, pulled if need be."""
+        if place.light:  # an image's name tells no version
+            return version("holdfast") if upgrade else place.found["environment"]
         image = self._image if upgrade or not place.runs else place.found["environment"]
         await place.remote.run(containers.pull, image)
         return image
@@ -218,7 +262,7 @@ def driver_for(home: Home, package: Path | None) -> Systemd | Compose:
     """The driver for the way in which the folder's places are installed. Raises HoldfastError."""
     image = home.settings().image
     if image is None:
-        return Systemd(package)
+        return Systemd(package, home.path / LAST_PACKAGE)
     return Compose(home, image if package in (None, OWN_WHEELS) else str(package))
 
 

@@ -1,7 +1,7 @@
 """The flags that describe a cluster and its deployment."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
@@ -44,6 +44,22 @@ NO_MAILING = Mailing()
 
 @Parameter(name="*")
 @dataclass(frozen=True, kw_only=True)
+class Light:
+    """The flags that say how a witness runs."""
+
+    witness_as: Literal["container", "user", "system"] | None = None
+    """Run the witness without ssh, as one container or as one service of an ordinary user. With
+    `system`, the default for a new witness, it is installed like a host."""
+    witness_port: int | None = None
+    """The first of the four ports of such a container or service. The default is derived from the
+    cluster's name."""
+
+
+NOT_LIGHT = Light()
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
 class Layout:
     """The flags that stand for a cluster file."""
 
@@ -53,6 +69,7 @@ class Layout:
     """A host, such as alpha=10.0.0.1. You can repeat this flag."""
     witness: str | None = None
     """The witness, such as witness=10.0.0.3."""
+    light: Light = NOT_LIGHT
     fencing: Fencing = NO_FENCING
     lease_only: bool = False
     """Allow hosts with neither a fence device nor a watchdog, at the risk that a group runs

@@ -14,7 +14,11 @@ import msgspec
 from holdfast import structs
 from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.channels.files import FOLDER as CHANNEL_FILES
-from holdfast.client.connection import Which, state_folder
+from holdfast.client.connection import Which, state_folder, this_place
+from holdfast.config import light_witness
+from holdfast.config.comparison import same
+from holdfast.config.light_witness import LightWitness
+from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new, refuse_claims, refuse_watchdogs
@@ -22,11 +26,12 @@ from holdfast.console.deploy import bundle
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
 from holdfast.console.deploy.flags import NO_LAYOUT, NO_MAILING, Deployment, Layout
+from holdfast.console.deploy.light_remote import LightRemote
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials, key_list
-from holdfast.console.provision.certificates import require_authority
+from holdfast.console.provision.certificates import keep_days, require_authority
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins
@@ -138,6 +143,8 @@ class Home:
         if listed and listed.left.get(place) == address:
             cure = "finish `holdfast witness replace`: run it again"
             raise NoAnswer(f"is being moved away from {address}", place=place, cure=cure)
+        if light := LightWitness.of(parsed(text), place):
+            return LightRemote(place, address, "", light, self.path)
         return Remote(place, address, self.settings().ssh_user)
 
     def bundle(self, text: str, place: str) -> Files:
@@ -145,7 +152,7 @@ class Home:
         own = self._keys(place) if (self.path / place).exists() else {}
         lists = self._files(*key_list.LISTS, pins.SYSTEM_TOKEN, REBUILT)
         settings, secrets = self.settings(), self._files(ROUTE_TOKEN) | own | lists
-        if place in settings.operators:
+        if place in settings.operators and not LightWitness.of(parsed(text), place):
             secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
         if settings.operators or settings.former_operators:
             secrets[OPERATOR_PLACES] = "".join(f"{one}\n" for one in settings.operators)
@@ -189,15 +196,37 @@ class Home:
 def locked(state: Path | None) -> Iterator[Home]:
     """The folder meant, for this command alone. Raises HoldfastError."""
     path = state_folder(state)
+    if state is None and "HOLDFAST_HOME" not in os.environ and not path.exists():
+        path = _named_after_cluster() or path
     try:
         credentials.seed_file(path, OPERATOR).open("rb").close()
     except OSError as error:
         problem = f"is not a folder made by `holdfast init`: {error.strerror}"
-        cure = "give that with --state, or in HOLDFAST_HOME; if it is lost, see docs/disaster.md"
-        raise HoldfastError(problem, place=str(path), cure=cure) from error
+        cure = (
+            "give that with --state, or in HOLDFAST_HOME. If it is lost, `holdfast restore` a "
+            "backup, or run `holdfast rebuild`"
+        )
+        raise HoldfastError(
+            problem, place=str(path), cure=cure, command="holdfast rebuild"
+        ) from error
     _refuse_personal(path)
     with exclusive(path):
         yield Home(path)
+
+
+def ssh_user(state: Path | None) -> str:
+    """Return the ssh user of `deploy`, or root if this machine has no key folder."""
+    folder = state or os.environ.get("HOLDFAST_HOME") or _named_after_cluster()
+    return Home(Path(folder)).settings().ssh_user if folder else "root"
+
+
+def _named_after_cluster() -> Path | None:
+    """The folder with the name of this place's cluster in the home folder, if there is one."""
+    with suppress(HoldfastError, RuntimeError):  # RuntimeError: this user has no home folder
+        if place := this_place():
+            folder = state_folder(Path.home() / load(Path(place["CONFIG"])).cluster.name)
+            return folder if os.path.isdir(folder) else None
+    return None
 
 
 @contextmanager
@@ -237,6 +266,7 @@ def create_home(
     *,
     renew: bool,
     names: dict[str, list[str]],
+    days: int | None = None,
 ) -> list[str]:
     """Fill the folder with cluster file, keys and bundles; returns the places.
 
@@ -249,7 +279,7 @@ def create_home(
     if not (out / OPERATOR).exists():
         refuse_claims(cluster, str(config or out / CLUSTER))
         refuse_watchdogs(cluster, str(config or out / CLUSTER))
-    if (out / CLUSTER).exists() and parsed(home.text()) != cluster:
+    if (out / CLUSTER).exists() and not same(parsed(home.text()), cluster):
         cure = "change that file and run `holdfast init` without flags, or take another folder"
         raise HoldfastError(
             "already exists with other content", place=str(out / CLUSTER), cure=cure
@@ -257,6 +287,8 @@ def create_home(
     for place in {*deployment.operator, *names} - cluster.places().keys():
         cure = f"one of: {', '.join(cluster.places())}"
         raise HoldfastError("there is no such place", place=place, cure=cure)
+    for place in (name for name in deployment.operator if LightWitness.of(cluster, name)):
+        raise HoldfastError("a light witness gives no commands", place=place, cure="name a host")
     chosen = _operators(out, deployment, before)
     settings = Settings(
         image=deployment.compose or before.image,
@@ -269,11 +301,22 @@ def create_home(
     settings.check()
     # A cluster that runs without TLS cannot get it one place at a time.
     tls = not (out / OPERATOR).exists() or (out / "ca").exists()
+    keep_days(out, days)
     credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
     home.keep_settings(settings)
+    _copy_secret_files(out, cluster)
     home.keep(text)
     copies.note_seen(out, as_bytes(text))
     return home.admitted(cluster)
+
+
+def _copy_secret_files(out: Path, cluster: ClusterFile) -> None:
+    """Give light witnesses the fence devices' secret files that this machine has and they lack."""
+    for place in (name for name in cluster.witnesses if LightWitness.of(cluster, name)):
+        for path in light_witness.secret_files(cluster):
+            if (out / place).is_dir() and not (copy := out / place / path.name).exists():
+                with suppress(OSError):  # `init` and `deploy` name what is missing
+                    write(copy, Path(path).read_bytes())
 
 
 def _operators(out: Path, deployment: Deployment, before: Settings) -> list[str]:
@@ -291,7 +334,7 @@ def _operators(out: Path, deployment: Deployment, before: Settings) -> list[str]
 def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:
     has_file = config is not None or (home.path / CLUSTER).exists()
     if has_file and layout != NO_LAYOUT and replace(layout, mailing=NO_MAILING) == NO_LAYOUT:
-        cure = "add a mail channel to that file: see docs/channels.md"
+        cure = "add a mail channel to that file: see `holdfast manual channels`"
         raise HoldfastError("there is a cluster file already", place="--mail", cure=cure)
     if config is not None:
         if layout != NO_LAYOUT:
@@ -308,4 +351,5 @@ def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:
         lease_only=layout.lease_only,
         profile=layout.profile,
         mailing=layout.mailing,
+        light=layout.light,
     )

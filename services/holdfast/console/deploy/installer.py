@@ -35,6 +35,7 @@ from holdfast.console.deploy.machine import (
     python_of,
     read_file,
     run,
+    this_processor,
     this_python,
     unit_name,
     unit_property,
@@ -89,6 +90,7 @@ def inspect_machine(files: Files) -> Found:
         releases=[Path(one).name for one in releases - broken],
         broken=sorted(broken),
         python=this_python(),
+        processor=this_processor(),
         left=has_left(STATE),
         other_python=sorted(one for one in known - broken if python_of(one) != this_python()),
     )
@@ -150,7 +152,7 @@ def _check_machine(manifest: Manifest, environment: str) -> None:
     require_watchdog(manifest)
     if variables := read_file(ETC / "place.env"):
         if missing := set(_variables(manifest)) - set(variables.replace('"', "").split()):
-            cure = "move its files there, or follow docs/manual-setup.md"
+            cure = "move its files there, or follow `holdfast manual manual-setup`"
             raise Failed(f"{ETC}/place.env does not say {min(missing)}", cure)
     elif (STATE / "failover_decider").exists():
         problem = "this machine keeps votes and records of an earlier installation"

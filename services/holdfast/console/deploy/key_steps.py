@@ -42,6 +42,11 @@ def secrets_of(files: dict[str, str]) -> dict[str, str]:
     return {name: text for name, text in files.items() if name.startswith("secrets/")}
 
 
+def digest_of_keys(files: dict[str, str]) -> str:
+    """Return a text that changes with each key, certificate and list of a bundle."""
+    return hashlib.sha256(json.dumps(secrets_of(files), sort_keys=True).encode()).hexdigest()
+
+
 def certificates_in(folder: Path | None = None) -> dict[str, str]:
     """The certificates `server`, `client` and `ca` of a secrets folder; default: the place's."""
     where = folder or ETC / "secrets"
@@ -54,27 +59,30 @@ def clock_and_certificates() -> tuple[float, dict[str, str]]:
     return time.time(), certificates_in()
 
 
-def require_own_keys(files: dict[str, str], place: str) -> None:
+def require_own_keys(files: dict[str, str], place: str, folder: Path | None = None) -> None:
     """Refuses keys of another place or cluster, and keys that are older than the machine's."""
-    if _SEED not in files and not (ETC / _SEED).exists():
+    etc = folder or ETC
+    if _SEED not in files and not (etc / _SEED).exists():
         problem = "its keys are neither there nor in the folder of `holdfast init`"
         raise Failed(problem, "restore them from your copy, or with `holdfast restore`")
-    ours, theirs = _json(files.get(_PINS, "")), _json(read_file(ETC / _PINS))
+    ours, theirs = _json(files.get(_PINS, "")), _json(read_file(etc / _PINS))
     known = {*_json(files.get(_REGISTER, "")).values(), *ours.get("revoked", [])}
-    same_cluster = not known.isdisjoint(_json(read_file(ETC / _REGISTER)).values())
+    same_cluster = not known.isdisjoint(_json(read_file(etc / _REGISTER)).values())
     if same_cluster:
-        _require_no_older(files, ours, theirs)
-    if same_cluster and installed_place() == place:
+        _require_no_older(files, ours, theirs, etc)
+    if same_cluster and (folder or installed_place() == place):
         return
     for name in files:
-        if name.endswith(".nk") and read_file(ETC / name).strip() not in ("", files[name].strip()):
-            problem = f"{ETC / name} is another key: this is another place, or another cluster's"
+        if name.endswith(".nk") and read_file(etc / name).strip() not in ("", files[name].strip()):
+            problem = f"{etc / name} is another key: this is another place, or another cluster's"
             raise Failed(problem, "use the folder of `holdfast init` that it was set up from")
 
 
-def _require_no_older(files: dict[str, str], ours: dict[str, Any], theirs: dict[str, Any]) -> None:
+def _require_no_older(
+    files: dict[str, str], ours: dict[str, Any], theirs: dict[str, Any], etc: Path
+) -> None:
     """An older copy of the folder can overtake by revisions, but never knows what was revoked."""
-    mine, there = _json(files.get(_OPERATORS, "")), _json(read_file(ETC / _OPERATORS))
+    mine, there = _json(files.get(_OPERATORS, "")), _json(read_file(etc / _OPERATORS))
     if (
         ours.get("revision", 0) < theirs.get("revision", 0)
         or not set(theirs.get("revoked", [])) <= set(ours.get("revoked", []))
@@ -82,7 +90,7 @@ def _require_no_older(files: dict[str, str], ours: dict[str, Any], theirs: dict[
     ):
         raise Failed(
             "it has a newer list of keys than this folder, which could bring revoked keys back",
-            "use the newest key folder, or see `An older key folder` in docs/keys.md",
+            "use the newest key folder, or see `An older key folder` in `holdfast manual keys`",
         )
 
 

@@ -9,6 +9,7 @@ import os
 import pwd
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -109,7 +110,7 @@ def session() -> Iterator[None]:
     os.umask(0o022)
     try:
         with open("/run/holdfast-installer.lock", "w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            _take_lock(lock.fileno())
             yield
     except BlockingIOError as error:
         raise Failed(
@@ -117,6 +118,16 @@ def session() -> Iterator[None]:
         ) from error
     except (OSError, ValueError) as error:
         raise Failed(str(error), "correct that, and run the command again") from error
+
+
+def _take_lock(descriptor: int) -> None:
+    """Wait for the lock, because the step of a command that was interrupted goes on to its end."""
+    deadline = time.monotonic() + STEP_WITHIN
+    while time.monotonic() < deadline:
+        with contextlib.suppress(BlockingIOError):
+            return fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        time.sleep(POLL)
+    return fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 def holdfast_starts(environment: str | Path) -> bool:
@@ -130,17 +141,23 @@ def this_python() -> str:
     return f"{sys.version_info.major}.{sys.version_info.minor}"
 
 
+def this_processor() -> str:
+    """Return it as wheels name it. A 32-bit system may run on a 64-bit kernel, as on a Pi."""
+    return os.uname().machine if sys.maxsize > 2**32 else f"32-bit {os.uname().machine}"
+
+
 def python_of(environment: str | Path) -> str:
     """The version of Python that an environment was made with, such as 3.11."""
     folders = Path(environment).glob("lib/python3.*")
     return min((one.name.removeprefix("python") for one in folders), default="")
 
 
-def beat_since(folder: Path, moment: float) -> bool:
+def last_beat(folder: Path) -> int | None:
+    """Return a value that changes with each sign of life of a service; None if there is none."""
     try:
-        return (folder / "alive").stat().st_mtime > moment
+        return (folder / "alive").stat().st_mtime_ns
     except FileNotFoundError:
-        return False
+        return None
 
 
 def bus_user() -> pwd.struct_passwd:

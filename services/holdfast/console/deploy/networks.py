@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.config.live import differing, layout
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.home import Home
@@ -22,7 +23,7 @@ def due(folder: Path, old: ClusterFile, new: ClusterFile) -> bool:
     if not (folder / CLUSTER).exists():
         return False
     keys = differing(layout(old), layout(new))
-    if old == new:
+    if same(old, new):
         try:
             keys = differing(layout(parsed(home.text())), layout(new))
         except HoldfastError:

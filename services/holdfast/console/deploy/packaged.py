@@ -42,7 +42,7 @@ def remove() -> None:
     if any((one / "holdfast@.service").exists() for one in (UNITS, _UNITS_BY_HAND)):
         raise Failed(
             "this machine is a place of a cluster, and needs the package's dependencies",
-            "take it out first with `holdfast node remove`, or as docs/uninstall.md says",
+            "take it out first with `holdfast node remove`, or as `holdfast manual uninstall` says",
         )
     for link in filter(_is_ours, (PACKAGED, COMMAND)):
         link.unlink()

@@ -67,7 +67,7 @@ async def require_open(cluster: ClusterFile, places: list[Place]) -> None:
     Other closed ports only get a warning: they must not hold up work on a cluster that runs.
     """
     blank = {place.name for place in places if not place.found["text"]}
-    remotes = {place.name: place.remote for place in places}
+    remotes = {place.name: place.remote for place in places if not place.light}
     found = await search.find(OverSsh(remotes), ports.needs(cluster), remotes, doubtful=False)
     for closed in found:
         report(str(closed), style="yellow")

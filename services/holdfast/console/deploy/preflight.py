@@ -5,11 +5,11 @@ from dataclasses import dataclass
 
 from holdfast.client.findings import degradations
 from holdfast.client.volume_view import restores
+from holdfast.codes import Code
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import ReplicatedVolume
 from holdfast.events.fields import group_entity, volume_entity
-from holdfast.lease.voter import NO_MEMORY
 from holdfast.probes import effect_of
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary, StatusReply
@@ -62,7 +62,11 @@ def health_problems(
         unbearable=[],
         rehearsals=[],
         unreported_copies={},
-        notices={place: notice for place, notice in status.notices.items() if notice == NO_MEMORY},
+        notices={
+            place: notice
+            for place, notice in status.notices.items()
+            if status.notice_says(place, Code.NO_MEMORY)
+        },
         silent_voters=[one for one in status.silent_voters if one not in absent],
         groups=[
             replace(one, local_data={})
@@ -223,10 +227,3 @@ def disturbed(before: StatusReply, after: StatusReply) -> list[str]:
 def owned(status: StatusReply, node: str) -> list[str]:
     """The groups that may run on a node."""
     return [one.group for one in status.groups if one.owner == node]
-
-
-def heard(status: StatusReply, cluster: ClusterFile, place: str) -> bool:
-    """Whether some machine lives as that place. A witness is heard by its votes alone."""
-    if place in cluster.witnesses:
-        return place in cluster.cluster.all_voters() and place not in status.silent_voters
-    return any(one.node == place and one.state == "alive" for one in status.nodes)

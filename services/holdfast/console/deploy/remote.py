@@ -14,6 +14,7 @@ from holdfast.console.deploy import (
     containers,
     disaster_steps,
     engine,
+    file_steps,
     installer,
     key_steps,
     machine,
@@ -22,7 +23,7 @@ from holdfast.console.deploy import (
     steps,
     wheels,
 )
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, Repair
 from holdfast.local import disk_reserve, files
 from holdfast.local import machine as local_machine
 
@@ -30,7 +31,7 @@ WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
 MODULES = (
     *(files, disk_reserve, local_machine),
     *(machine, wheels, key_steps, steps, releases, installer),
-    *(engine, project, containers, disaster_steps),
+    *(engine, project, containers, disaster_steps, file_steps),
 )
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
@@ -62,6 +63,8 @@ R = TypeVar("R")
 
 class NoAnswer(HoldfastError):
     """The machine was not reached, or it is not known how the step ended."""
+
+    repairs = (Repair.MACHINE, Repair.NETWORK)
 
 
 @dataclass(frozen=True)

@@ -13,11 +13,13 @@ import msgspec
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.leader import POLL
+from holdfast.client.presence import heard
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.config.live import differing, needing_restart, read_at_start, settings
 from holdfast.config.problem import Problem
-from holdfast.console.deploy.preflight import Restart, heard, in_turn, obstacles, owned, risk
+from holdfast.console.deploy.preflight import Restart, in_turn, obstacles, owned, risk
 from holdfast.console.deploy.running import Running
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
@@ -42,7 +44,7 @@ async def planned(
     """The restarts that `new` needs; if that is in use, those that are still to be made."""
     before = settings(old)
     changed = any(key in before for key in differing(before, settings(new)))
-    if not changed and old != new:
+    if not changed and not same(old, new):
         return Planned()  # an earlier version, which does not reply, can load this
     living = [name for name in new.places() if heard(status, new, name)]
     replies = await configurations.ask_places(bus, {*living, *new.witnesses})

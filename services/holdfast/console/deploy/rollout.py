@@ -11,8 +11,10 @@ from pathlib import Path
 from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
 from holdfast.client.arguments import LONGEST_REASON
+from holdfast.client.presence import heard
 from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.config.live import fixed
 from holdfast.console.config import copies, retired
 from holdfast.console.config.verified import trusted
@@ -20,7 +22,7 @@ from holdfast.console.deploy import acceptance, key_rollout, machine
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, driver_for, on_each, side_by_side
 from holdfast.console.deploy.home import Home, locked
-from holdfast.console.deploy.preflight import Restart, heard, lost_copies, majority_at_risk
+from holdfast.console.deploy.preflight import Restart, lost_copies, majority_at_risk
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.running import Options, Running, require_unchanged
 from holdfast.console.provision import key_list
@@ -104,7 +106,7 @@ class Rollout:
 
     async def _hosts_agree(self, base: ClusterFile, unsigned: ClusterFile) -> bool:
         """Whether the hosts' own files, read over ssh, have what `unsigned` changes in `base`."""
-        if base == unsigned:
+        if same(base, unsigned):
             return True
         hosts, files = parsed(self.text).nodes.keys() & self.home.admitted(parsed(self.text)), []
         for name in hosts:
@@ -122,7 +124,7 @@ class Rollout:
         self.places = await side_by_side(map(self.inspect, self._names(also)))
         for place in (one for one in self.places if one.found.get("left") and not rebuilds):
             problem, cure = "has left its cluster for a rescue", "run `holdfast rebuild`"
-            raise HoldfastError(problem, place=place.name, cure=cure)
+            raise HoldfastError(problem, place=place.name, cure=cure, command="holdfast rebuild")
         verifying = await self._verifying(also)
         acceptance.require_before_use(self.home.path, verifying)
         key_rollout.list_certificates(self.home, verifying)
@@ -196,6 +198,8 @@ class Rollout:
         for found in majority_at_risk(wanted, [one.place for one in restarts], away):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         await cluster.permit(restarts)
+        if restarts:
+            await cluster.require_votes([one.name for one in self.places if one.runs])
         await self._require_unchanged()
 
     async def _restarts(self) -> list[Restart]:
@@ -263,8 +267,11 @@ class Rollout:
                 style="yellow",
             )
 
-    async def finish(self, *, store: bool = True) -> None:
-        """See that nothing is worse than before, and bring the folder up to date."""
+    async def finish(self, *, store: bool = True, concludes: bool = True) -> None:
+        """See that nothing is worse than before, and bring the folder up to date.
+
+        Unless it `concludes`, the caller prints what is still wrong after its own last lines.
+        """
         key_rollout.shut_out_former_places(self.home, parsed(self.text))
         outdated = await self.install_keys(self.places)
         await on_each(
@@ -286,10 +293,9 @@ class Rollout:
         key_rollout.warn_of_versions(self.home, outdated)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
-        remaining = await cluster.remaining_faults()
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
-        for fault in remaining:
-            report(f"still wrong: {fault}", style="yellow")
+        if concludes:
+            await cluster.conclude()
 
     async def install_keys(self, places: list[Place]) -> list[str]:
         """After a change in the key folder. Returns those whose version ignores the list."""
@@ -341,6 +347,8 @@ class Rollout:
     async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:
         if parsed(self.text).cluster.next_voters:
             return  # the voters may have left the old list by now, and grant it no lease
+        if place.light:
+            return  # it has tried the bundle before it took it
         if not place.found["environment"]:
             return  # what it had does not start
         report(f"{place.name}: going back to what it had")

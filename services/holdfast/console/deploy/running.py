@@ -16,11 +16,14 @@ from holdfast.bus.members import keepers
 from holdfast.client import migrations
 from holdfast.client.arguments import DryRun, Reason, Timeout
 from holdfast.client.connection import Target
+from holdfast.client.findings import Finding, degradations
 from holdfast.client.groups import order, request_and_wait
-from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
+from holdfast.client.leader import ASK_TIMEOUT, hand_over, read_status, status_where, store_override
 from holdfast.client.terminal import plain, report
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
+from holdfast.console import verdict
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.console.config.verified import Verifier, recall
@@ -49,8 +52,8 @@ MAINTENANCE = 900.0
 """Seconds: enough for a restart that times out, and for the way back."""
 RELEASE_WITHIN = 30.0
 """Seconds for which an interrupted command tries to end its maintenance."""
-CURED_WITHIN = 30.0
-"""Seconds for which the end of a rollout waits for the faults that it has found to go away."""
+VOTES_WITHIN = 30.0
+"""Seconds in which a voter that was just restarted votes again."""
 AGAIN = "see `holdfast status`, correct that, and run this command again"
 Problems = Callable[[StatusReply, StatusReply], list[str]]
 """What is wrong in the second status; the first is from before the step."""
@@ -84,7 +87,8 @@ class Options(Moving):
     """Of every command that changes places."""
 
     state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
-    """The folder of `holdfast init`. The default is $HOLDFAST_HOME."""
+    """The folder of `holdfast init`. The default is $HOLDFAST_HOME. On a place it is otherwise the
+    folder with the cluster's name in your home folder."""
     timeout: Timeout = 180.0
     """How long to wait for a healthy cluster after each step, such as 90s or 5m."""
     reason: Reason = ""
@@ -107,20 +111,21 @@ class Running:
         """Places that are not waited for."""
         self.ignored: set[str] = set()
         """Entities and probes that are not waited for until the last place has restarted."""
+        self.left_for_later: set[str] = set()
+        """Entities that are never waited for, because only another command cures them."""
         self._standing: set[str] | None = None
         self.problems: Problems = lambda _, now: health_problems(
-            now, self.absent, self.ignored | (self._standing or set())
+            now, self.absent, self.ignored | self.left_for_later | (self._standing or set())
         )
         self.cure = AGAIN
         """What `settled` waits to end, and its advice if that lasts."""
         self._restarting = False
 
     async def status(self) -> StatusReply:
-        """What the leader sees."""
-        status = await status_where(self.bus, lambda _: True, self.timeout)
-        if status is None:
+        """Return what the leader sees, once it knows which places are alive."""
+        if await status_where(self.bus, lambda _: True, self.timeout, brief=True) is None:
             raise HoldfastError("no decider answers", place=self._cluster.name, cure=AGAIN)
-        return status
+        return await read_status(self.bus, self.timeout)
 
     def verifier(self) -> Verifier:
         """For the configurations that deciders send."""
@@ -135,21 +140,28 @@ class Running:
         """
         steady = PROFILES[self._cluster.profile].ttl if lease else 0.0
         since = answered = monotonic()
-        wrong = ["no decider answers"]
+        wrong, last = ["no decider answers"], None
 
         def well(status: StatusReply) -> bool:
-            nonlocal since, answered, wrong
-            now, found = monotonic(), self.problems(before or status, status)
+            nonlocal since, answered, wrong, last
+            now, found, last = monotonic(), self.problems(before or status, status), status
             if found or now - answered > ASK_TIMEOUT:
                 since, wrong = now, found or wrong
             answered = now
             return not found and now - since >= steady
 
         status = await status_where(
-            self.bus, well, self.timeout + steady, lambda now: migrations.advance(now.groups)
+            self.bus,
+            well,
+            self.timeout + steady,
+            lambda now: migrations.advance(now.groups),
+            certain=True,
         )
         if status is None:
             problem = f"is not healthy: {'; '.join(wrong)}"
+            # A fault that a rollout does not wait for may still be the cause.
+            others = [text for text in (degradations(last) if last else ()) if text not in wrong]
+            problem += "".join(f"\nalso wrong: {text}" for text in others)
             raise HoldfastError(problem, place=self._cluster.name, cure=self.cure)
         return status
 
@@ -158,17 +170,12 @@ class Running:
         if self._standing is None:
             self._standing = standing_faults(status)
 
-    async def remaining_faults(self) -> list[str]:
-        """The standing faults that the rollout has not cured."""
-        if not self._standing:
-            return []
-
-        def left(status: StatusReply) -> list[str]:
-            return health_problems(status, self.absent, self.ignored)
-
-        within = min(self.timeout, CURED_WITHIN)
-        cured = await status_where(self.bus, lambda status: not left(status), within)
-        return [] if cured else left(await self.status())
+    async def conclude(self, known: Collection[Finding] = ()) -> bool:
+        """Print what `holdfast status` still finds wrong, and return whether that is nothing."""
+        # While a place is known to be away, no wait makes the cluster healthy.
+        expected = self.absent & self._where.cluster.places().keys()
+        within = 0.0 if expected else min(self.timeout, verdict.HEALTHY_WITHIN)
+        return await verdict.conclude(self.bus, self._where.cluster, within, known)
 
     async def permit(self, restarts: list[Restart]) -> StatusReply:
         """The status, unless something in it speaks against these restarts."""
@@ -177,6 +184,20 @@ class Running:
         for found in obstacles(restarts, status, self.absent, may_move=self.may_move):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         return status
+
+    async def require_votes(self, places: Collection[str]) -> None:
+        """Refuse at the start if one of these voters is silent, which every restart would await."""
+
+        def silent(status: StatusReply) -> list[str]:
+            return sorted({*status.silent_voters} & {*places} - self.absent)
+
+        within = min(self.timeout, VOTES_WITHIN)
+        if await status_where(self.bus, lambda status: not silent(status), within, certain=True):
+            return
+        for name in silent(await self.status()):
+            problem = "its voter is silent, so no other place can be restarted"
+            cure = "check its network and its service failover_decider, and run this command again"
+            raise HoldfastError(problem, place=name, cure=cure)
 
     async def roll(
         self,
@@ -340,7 +361,7 @@ class Running:
         """
         now = await self.verifier().examine()
         overridden = now.latest and not now.number
-        if not (overridden or (edited and (now.doubt or now.cluster() != parsed(text)))):
+        if not (overridden or (edited and (now.doubt or not same(now.cluster(), parsed(text))))):
             return base
         require_unchanged(now.latest, base)
         new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text), in_file=True)

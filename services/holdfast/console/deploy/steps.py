@@ -25,7 +25,7 @@ from holdfast.console.deploy.machine import (
     POLL,
     STEP_WITHIN,
     Failed,
-    beat_since,
+    last_beat,
     session,
     write_file,
 )
@@ -65,6 +65,7 @@ class Found(TypedDict):
     releases: list[str]
     broken: NotRequired[list[str]]
     python: NotRequired[str]
+    processor: NotRequired[str]
     other_python: NotRequired[list[str]]
     left: NotRequired[bool]
 
@@ -80,8 +81,8 @@ def manifest_of(files: Files) -> Manifest:
     return manifest
 
 
-def require_place(files: Files) -> None:
-    """Refuses a machine that is not the place of this bundle."""
+def require_place(files: Files, folder: Path | None = None) -> None:
+    """Refuses a machine that is not the place of this bundle. `folder`: a light witness's own."""
     manifest = manifest_of(files)
     for address in manifest["addresses"]:
         try:
@@ -91,7 +92,7 @@ def require_place(files: Files) -> None:
         except OSError as error:
             problem = f"{address}, the address of {manifest['place']}, is not this machine's"
             raise Failed(problem, "correct the address, or take this machine's bundle") from error
-    require_own_keys(files, manifest["place"])
+    require_own_keys(files, manifest["place"], folder)
 
 
 def require_watchdog(manifest: Manifest) -> None:
@@ -113,8 +114,10 @@ def judge_fencing(output: str, state: Path, agent_cure: str) -> None:
         raise Failed(one["problem"], one["cure"])
     # A place that runs with a conflict of claims can still be upgraded; its monitor reports it.
     borne = report.get("claims", []) if (state / "failover_decider").exists() else []
+    # The leader enforces N+1. A stricter check must not stop an upgrade or a host's replacement.
+    weaknesses = report.get("weaknesses", [])
     for one in report["problems"]:
-        if one["key"] not in borne:
+        if one["key"] not in borne and one["problem"] not in weaknesses:
             raise Failed(f"{one['key']}: {one['problem']}", one["cure"])
     for agent in report.get("unchecked", []):
         raise Failed(f"{agent} is missing", agent_cure)
@@ -133,9 +136,9 @@ def wait_until_ready(
     manifest: Manifest, services: Iterable[str], state: Path, log_command: Callable[[str], str]
 ) -> None:
     """Wait until the bus has caught up with the others, and the other services connect."""
-    began, deadline = time.time(), time.monotonic() + STEP_WITHIN
-    for one in services:
-        while not (bus_is_well(manifest) if one == "bus" else beat_since(state / one, began)):
+    deadline = time.monotonic() + STEP_WITHIN
+    for one, old in [(name, (None, last_beat(state / name))) for name in services]:
+        while not (bus_is_well(manifest) if one == "bus" else last_beat(state / one) not in old):
             if time.monotonic() > deadline:
                 problem = f"{one} is not ready after {STEP_WITHIN:.0f} s"
                 raise Failed(problem, f"see `{log_command(one)}`, and the firewall")

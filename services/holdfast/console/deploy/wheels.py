@@ -16,6 +16,7 @@ from holdfast.console.deploy.machine import RELEASES
 
 MOST_BYTES = 256 * 1024 * 1024
 _FOR_ONE_PYTHON = re.compile(r"-cp3(\d+)-cp3\1-")
+_FOR_ONE_PROCESSOR = re.compile(r"linux\w*?_(x86_64|aarch64|ppc64le|s390x|riscv64)\.whl$")
 
 
 class Package(TypedDict):
@@ -61,6 +62,19 @@ def for_python(package: Package, python: str) -> Package:
         return package
     wheels = {n: one for n, one in package["wheels"].items() if pythons([n]) in ([], [python])}
     return {**package, "wheels": wheels}
+
+
+def processors(names: Iterable[str]) -> list[str]:
+    """Return the processors for which wheels of these names were compiled."""
+    return sorted({found[1] for found in map(_FOR_ONE_PROCESSOR.search, names) if found})
+
+
+def for_processor(package: Package, processor: str) -> Package:
+    """Return the package without the wheels for other processors, if it has some for this one."""
+    if processor not in processors(package["wheels"]):
+        return package
+    kept = {n: one for n, one in package["wheels"].items() if processors([n]) in ([], [processor])}
+    return {**package, "wheels": kept}
 
 
 def release_name(package: Package, python: str, *, host: bool, unfit: Collection[str]) -> str:

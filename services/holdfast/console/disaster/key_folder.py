@@ -10,6 +10,8 @@ from pathlib import Path
 import msgspec
 
 from holdfast.channels import files as channel_files
+from holdfast.client.findings import Finding
+from holdfast.config.model import ClusterFile
 from holdfast.console.config import copies
 from holdfast.console.config.verified import MEMORY
 from holdfast.console.deploy.bundle import parsed
@@ -111,6 +113,16 @@ def complete(out: Path, text: str, machines: Machines, settings: Settings, old: 
     Home(out).keep_settings(settings)
     Home(out).keep(text)
     copies.note_seen(out, as_bytes(text))
+
+
+def missing_channel_files(home: Path, cluster: ClusterFile) -> list[Finding]:
+    """The channels whose files were lost with the notifiers. They fail at their first message."""
+    return [
+        Finding(f"the channel {channel} lacks its file: write {path}, and run `holdfast deploy`")
+        for channel, section in cluster.notifications.channels.items()
+        for name in section.files().values()
+        if not (name.startswith("/") or (path := channel_files.located(name, home)).exists())
+    ]
 
 
 def put_in_place(new: Path, home: Path, aside: Path) -> None:

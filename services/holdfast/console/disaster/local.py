@@ -8,7 +8,10 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.client import cures
 from holdfast.client.connection import this_place
+from holdfast.client.cures import Cure
+from holdfast.clock import monotonic
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import volumes_of
@@ -18,10 +21,17 @@ from holdfast.console.disaster import sighting
 from holdfast.errors import HoldfastError
 from holdfast.local.boot import boot_id
 from holdfast.local.state_folder import LOCK, locked
-from holdfast.rescue import copies, files
+from holdfast.rescue import copies, files, sides
 from holdfast.rescue.mark import MARK, PROGRESS, SUPERSEDED, Mark, Progress
 from holdfast.rescue.notices import Notice
 from holdfast.rescue.runtime import last_file
+from holdfast.structs import replace
+from holdfast.timing import LONGEST_TTL
+
+
+class _Lease(msgspec.Struct):
+    boot: str = ""
+    valid_until: float = 0.0
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,6 +45,8 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     wrong: list[str]
     advice: str
     commands: list[str]
+    splits: list[sides.Split] = []
+    cures: list[Cure] = []
 
     def text(self) -> str:
         """For people."""
@@ -93,7 +105,10 @@ class Here:
             for name, one in self.cluster.groups.items()
             if one.enabled and self.place in one.nodes and name not in rescued
         ]
-        commands = [f"holdfast rescue {name}" for name in groups]
+        commands, splits = [f"holdfast rescue {name}" for name in groups], []
+        if notice or (mark and mark.rescues):
+            accounts = await sides.gather(self.cluster, self.place, self.state, notice)
+            splits = sides.splits(self.cluster, accounts)
         if mark:
             problem = "this place has left its cluster: nothing is replicated, or fails over"
             problem = (
@@ -104,19 +119,41 @@ class Here:
             problem = f"{notice.sentence()}, so this place starts and fences nothing"
             advice = f"Run this on {notice.node}; or, if that is done, `holdfast replace`:"
             commands = ["holdfast rebuild"]
+        elif (left := self._promised()) > LONGEST_TTL:
+            problem = (
+                f"announced work: the groups here run on for {left / 60:.0f} min without votes"
+            )
+            advice, commands, groups = "Bring a majority of the voters back before then.", [], []
         else:
             advice = "Bring a majority of the voters back. If they are lost for good, run"
             advice += ":" if commands else " `holdfast rescue` on a host, or `holdfast rebuild`."
+        if splits:
+            choices = sides.choices(splits)
+            first, second = choices
+            advice = f"Choose a side. The first keeps {first}'s data, and the second {second}'s:"
+            commands, groups = list(choices.values()), []
+        missing = [one for one in self.cluster.places() if one not in (*up, self.place)]
+        silent = [replace(cures.of_silence(name), command="") for name in missing]
         return View(
             cluster=self.cluster.cluster.name,
             place=self.place,
-            missing=[one for one in self.cluster.places() if one not in (*up, self.place)],
+            missing=missing,
             rescued=rescued,
             copies={v: self.currency(v) for one in groups for v in volumes_of(self.cluster, one)},
-            wrong=[problem],
+            wrong=[problem, *sides.describe(splits)],
             advice=advice,
             commands=commands,
+            splits=splits,
+            cures=[*silent, *(Cure(command=line) for line in commands if not splits)],
         )
+
+    def _promised(self) -> float:
+        """The seconds for which this host's lease still lasts."""
+        with contextlib.suppress(HoldfastError):
+            lease = files.load(self.state / "recovery/lease.json", _Lease)
+            if lease is not None and lease.boot == boot_id():
+                return lease.valid_until - monotonic()
+        return 0.0
 
 
 def find() -> Here | None:

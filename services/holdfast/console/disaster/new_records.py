@@ -14,11 +14,13 @@ from holdfast.config.volume_check import copied, replicated, volumes_of
 from holdfast.console.deploy import disaster_steps
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, on_each, side_by_side
+from holdfast.console.deploy.ports import require_open
 from holdfast.console.deploy.rollout import Rollout
 from holdfast.console.deploy.running import AGAIN
-from holdfast.console.disaster import renewing, sources
+from holdfast.console.disaster import fallback, renewing, sources
 from holdfast.console.disaster.rebuild_plan import Plan
 from holdfast.console.disaster.survivors import Machines, Survivor
+from holdfast.console.provision import key_list
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import volume_entity
 from holdfast.rescue import files, notices
@@ -34,9 +36,13 @@ async def halt(rollout: Rollout, plan: Plan, machines: Machines) -> Plan:
     """Install and try everything, and only then stop the groups. Returns the final plan."""
     cluster = parsed(rollout.text)
     await rollout.survey(rebuilds=True)
+    await require_open(cluster, rollout.places)
+    # The deciders of earlier versions would wait for a voter that has no machine.
+    absent = [name for name in cluster.cluster.all_voters() if name in plan.absent]
     earlier = not all(one.found["knows_rescue"] for one in machines.survivors.values())
-    await rollout.prepare(upgrade=earlier, running=False)
+    await rollout.prepare(upgrade=earlier or bool(absent), running=False)
     told, halted = _notices(cluster, machines), dict[str, Survivor]()
+    plan = replace(plan, running=sources.running(cluster, machines.survivors))
 
     async def stop(place: Place) -> None:
         mark = replace(machines.survivors[place.name].mark(), id=plan.id, ending=True, notices=told)
@@ -46,15 +52,23 @@ async def halt(rollout: Rollout, plan: Plan, machines: Machines) -> Plan:
 
     report(f"{', '.join(machines.survivors)}: stopping")
     places = [one for one in rollout.places if one.name in machines.survivors]
-    await on_each("rebuild", "stopping", stop, places)
-    # A cluster that was alive may have moved a group since the plan was shown.
-    chosen = sources.choose(cluster, halted, plan.discard)
-    if chosen.keys() != plan.copies.keys():
-        raise HoldfastError("have changed since the plan", place="the copies", cure=AGAIN)
+    # Only a host that was still in its cluster can have taken a group over since the plan.
+    members = [name for name, one in machines.survivors.items() if not one.mark().id]
+    async with fallback.on_failure(rollout, plan, members):
+        await on_each("rebuild", "stopping", stop, places)
+        chosen = sources.choose(cluster, halted, plan.discard)
+        if chosen.keys() != plan.copies.keys():
+            raise HoldfastError("have changed since the plan", place="the copies", cure=AGAIN)
     epoch = epoch_above(epoch for one in halted.values() for epoch in one.epochs())
-    records = sources.records(cluster, halted, chosen, epoch)
-    plan = replace(plan, copies=chosen)
-    made = Rebuilt(epoch=epoch, notices=told, volumes=records, owners=_owners(cluster, plan))
+    plan, register = replace(plan, copies=chosen), key_list.read_register(rollout.home.path)
+    made = Rebuilt(
+        epoch=epoch,
+        notices=told,
+        volumes=sources.records(cluster, halted, chosen, epoch),
+        owners=_owners(cluster, plan),
+        lagging=sources.lagging(cluster, halted, chosen),
+        absent={name: register[f"{notices.SIGNER}@{name}"] for name in absent},
+    )
     files.store(rollout.home.path / REBUILT, made)
     return plan
 
@@ -73,22 +87,28 @@ def _notices(cluster: ClusterFile, machines: Machines) -> list[notices.Notice]:
     return sorted(found.values(), key=lambda one: one.at)[-notices.MOST_NOTICES :]
 
 
-async def start(rollout: Rollout, plan: Plan) -> None:
-    """From the halted survivors to a healthy cluster."""
+async def start(rollout: Rollout, plan: Plan, *, resumed: bool) -> None:
+    """Make a cluster of the halted survivors. `resumed`: an earlier run may have started it."""
     file, home = parsed(rollout.text), rollout.home
-    await side_by_side(
-        home.remote(rollout.text, name).run(disaster_steps.reset, home.bundle(rollout.text, name))
-        for name in home.admitted(file)
-    )
-    await rollout.survey()
-    await rollout.prepare(running=False)
-    await rollout.start(rollout.places)
-    await side_by_side(one.remote.run(rollout.steps.ready, one.files) for one in rollout.places)
-    cluster, hosts = await rollout.cluster(), [one.name for one in rollout.places]
-    for volume, node in plan.copies.items():
-        if node and volume not in replicated(file):
-            await renewing.demand(cluster.bus, node, CreateVolume(operator=login(), volume=volume))
-    await side_by_side(_start_on(rollout, *one) for one in _owners(file, plan).items())
+    admitted = home.admitted(file)
+    async with fallback.on_failure(rollout, plan, admitted if resumed else ()):
+        await side_by_side(
+            home.remote(rollout.text, name).run(
+                disaster_steps.reset, home.bundle(rollout.text, name)
+            )
+            for name in admitted
+        )
+        await rollout.survey()
+        await rollout.prepare(running=False)
+    async with fallback.on_failure(rollout, plan, admitted):
+        await rollout.start(rollout.places)
+        await side_by_side(one.remote.run(rollout.steps.ready, one.files) for one in rollout.places)
+        cluster, hosts = await rollout.cluster(), [one.name for one in rollout.places]
+        for volume, node in plan.copies.items():
+            if node and volume not in replicated(file):
+                request = CreateVolume(operator=login(), volume=volume)
+                await renewing.demand(cluster.bus, node, request)
+        await side_by_side(_start_on(rollout, *one) for one in _owners(file, plan).items())
     filled = {one: renewing.copies_on(file, one) for one in hosts}
     for node, volumes in filled.items():
         # A blank machine begins its replicated copies by itself.
@@ -100,7 +120,7 @@ async def start(rollout: Rollout, plan: Plan) -> None:
         await renewing.await_copies(cluster.bus, node, [v for v in volumes if v in plan.copies])
     incomplete = {v for one in plan.absent for v in renewing.copies_on(file, one)}
     cluster.ignored |= set(map(volume_entity, incomplete | (copied(file).keys() - plan.copies)))
-    await rollout.finish()
+    await rollout.finish(concludes=False)
 
 
 def _owners(cluster: ClusterFile, plan: Plan) -> dict[str, str]:

@@ -8,13 +8,18 @@ import msgspec
 from holdfast.bus import replicas
 from holdfast.client import recording
 from holdfast.client.leader import LEADER_WITHIN, POLL, status_where
+from holdfast.client.presence import heard
 from holdfast.client.terminal import report
 from holdfast.clock import monotonic
+from holdfast.codes import Code
+from holdfast.config.light_witness import LightWitness
 from holdfast.console import auditing, fencing, membership
 from holdfast.console.deploy import disaster_steps
 from holdfast.console.deploy.bundle import parsed
-from holdfast.console.deploy.machine import read_file
-from holdfast.console.deploy.preflight import heard, owned
+from holdfast.console.deploy.light_remote import LightRemote
+from holdfast.console.deploy.machine import STATE, read_file
+from holdfast.console.deploy.preflight import owned
+from holdfast.console.deploy.remote import Remote
 from holdfast.console.deploy.rollout import Rollout
 from holdfast.console.deploy.running import AGAIN, Options
 from holdfast.console.disaster import renewing
@@ -24,6 +29,8 @@ from holdfast.console.provision import key_list, shutting_out
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import group_entity, volume_entity
 from holdfast.ids import uuid7
+from holdfast.probes import ProbeName
+from holdfast.rescue import sides
 from holdfast.rescue.mark import Mark, rebuilt
 from holdfast.wire import StatusReply
 
@@ -69,8 +76,19 @@ class Replacement:
             and read_file(self._folder / name / _SEED) in ("", found.found["secrets"].get(_SEED))
             and parsed(found.text()).places()[name].address == self._address
         )
+        self._light = LightWitness.of(self._file, name) is not None
         self._lost = False
         """The operator was told that the old machine must be off."""
+
+    async def examine_light_witness(self, status: StatusReply) -> None:
+        """Keep a light witness that is in order. Any other is removed, with its store."""
+        remote = self._rollout.home.remote(self._rollout.text, self._name) if self._light else None
+        if isinstance(remote, LightRemote):
+            self._keeps_keys = self._name not in status.notices and bool(await remote.installed())
+            removed = not self._keeps_keys and heard(status, self._file, self._name)
+            if removed and not await _store_can_be_spared(self._rollout, self._name):
+                problem = "stays, because no majority keeps the records without it"
+                raise HoldfastError(problem, place=self._name, cure=AGAIN)
 
     def plan(self, status: StatusReply) -> list[str]:
         """What will be done."""
@@ -83,17 +101,30 @@ class Replacement:
         elif self._found:
             lines = [f"{name} gets new keys, and is restarted at {self._address}."]
         else:
-            lines = [f"The blank machine at {self._address} becomes {name}, with new keys."]
-            moves = self._address != self._old_address
+            machine = "A new light witness" if self._light else "The blank machine"
+            lines = [f"{machine} at {self._address} becomes {name}, with new keys."]
+            moves = self._light or self._address != self._old_address
             self._lost = not (moves and heard(status, self._file, name))
             old = "You confirm that the old machine is off for good."
             lines.append(f"  {old if self._lost else 'Holdfast is removed from the old machine.'}")
             lines += [f"  It gets a fresh copy of {one}." for one in self._volumes]
+        if self._found and self._outdated:
+            lines += [
+                f"  volume {split.volume}: {sides.only(name, split.only_other)}. That is given up."
+                for split in self._splits(self._found)
+            ]
         if groups and not self._keeps_keys:
             lines.append(f"  {groups} will start on another host.")
         if self._address != self._old_address:
             lines.append("  The other places are restarted one at a time, while their groups run.")
         return lines
+
+    def _splits(self, old: Survivor) -> list[sides.Split]:
+        """The writes of a machine from before the last rebuild that the rebuilt cluster lacks."""
+        accounts = [sides.account(self._file, self._name, None, old.copy)]
+        for group, node in rebuilt(self._folder).owners.items():
+            accounts.append(sides.Account(node=node, rescued=[group]))
+        return sides.splits(self._file, accounts)
 
     async def carry_out(self, reason: str) -> None:
         """Each step looks at what is there, so a second run goes on where the first one ended."""
@@ -109,8 +140,10 @@ class Replacement:
         cluster.absent.discard(name)
         await rollout.survey()
         await rollout.prepare()
-        await rollout.change(advises=False)
         ours = next(one for one in rollout.places if one.name == name)
+        if "recovery" not in ours.stale and await self._lacks_journals(ours.remote):
+            ours.stale.append("recovery")
+        await rollout.change(advises=False)
         await ours.remote.run(rollout.steps.ready, ours.files)
         if rollout.base is not None:
             rollout.base = await cluster.store_configuration(
@@ -118,7 +151,8 @@ class Replacement:
             )
         await renewing.renew(cluster.bus, self._file, name, self._volumes)
         await renewing.await_copies(cluster.bus, name, self._volumes)
-        await rollout.finish()
+        await self._await_replicas()
+        await rollout.finish(concludes=False)
         shutting_out.note_move(self._folder, name, None)
         await rollout.install_keys(rollout.places)
         await recording.record(
@@ -126,19 +160,49 @@ class Replacement:
         )
         await auditing.acknowledge(rollout.home.which.find(), [name], reason or "replaced")
 
+    async def _lacks_journals(self, remote: Remote) -> bool:
+        """Return whether a running recovery has lost its folder, which only its restart makes."""
+        status = await (await self._rollout.cluster()).status()
+        signals = (one for node in status.nodes if node.node == self._name for one in node.signals)
+        if self._rollout.home.settings().image or all(s.probe != ProbeName.FILES for s in signals):
+            return False
+        lacks, _ = await remote.shell(f"test -d {STATE}/recovery/groups")
+        return lacks
+
+    async def _await_replicas(self) -> None:
+        """Wait until a voter that a rebuild has left out keeps the records too."""
+        cluster, voters = await self._rollout.cluster(), self._file.cluster.voters
+        deadline = monotonic() + cluster.timeout
+        while self._name in rebuilt(self._folder).absent:
+            with contextlib.suppress(HoldfastError):
+                streams = await replicas.reports(cluster.bus)
+                if not any(replicas.lacks(stream, self._name, voters) for stream in streams):
+                    return
+            if monotonic() > deadline:
+                raise HoldfastError("does not keep the records", place=self._name, cure=AGAIN)
+            await asyncio.sleep(POLL)
+
     async def _ignore_expected(self) -> None:
-        """Until the copies are renewed, no restart waits for what that will cure."""
+        """Until the copies are renewed, no restart waits for what that will cure.
+
+        Nothing waits for an unusable copy on another node either, which needs its own `replace`.
+        """
         cluster = await self._rollout.cluster()
-        down = [one.group for one in (await cluster.status()).groups if one.phase != "active"]
+        status = await cluster.status()
+        unusable = (copy for copy in status.volumes if copy.pulse.problem and copy.heard)
+        cluster.left_for_later |= {
+            volume_entity(copy.pulse.volume) for copy in unusable if copy.node != self._name
+        }
+        down = [one.group for one in status.groups if one.phase != "active"]
         cluster.ignored |= {*map(volume_entity, self._volumes), *map(group_entity, down)}
 
     async def _renew_store(self) -> None:
         rollout, name = self._rollout, self._name
         cluster = await rollout.cluster()
         spared = await _store_can_be_spared(rollout, name)
-        notice = (await cluster.status()).notices.get(name, "")
-        reported = f"the nats-server of {name} " in notice
-        damaged = replicas.DAMAGED_RECORD in notice
+        status = await cluster.status()
+        damaged = status.notice_says(name, Code.RECORD_DAMAGED)
+        reported = damaged or status.notice_says(name, Code.STORE_FAILS)
         remote, files = (
             rollout.home.remote(rollout.text, name),
             rollout.home.bundle(rollout.text, name),

@@ -6,6 +6,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import copied, replicated, volumes_of
 from holdfast.console.disaster.survivors import Survivor
 from holdfast.errors import HoldfastError
+from holdfast.rescue import sides
 from holdfast.rescue.copies import Copy
 from holdfast.rescue.mark import Rescue
 from holdfast.volumes import MemberRecord, VolumeRecord
@@ -25,8 +26,26 @@ def rescues(survivors: Survivors, discard: Collection[str]) -> dict[str, Rescue]
     return found
 
 
+def splits(cluster: ClusterFile, survivors: Survivors) -> list[sides.Split]:
+    """The rescued volumes of which another survivor has writes of its own."""
+    accounts = [
+        sides.account(cluster, name, survivor.mark(), survivor.copy)
+        for name, survivor in survivors.items()
+    ]
+    return sides.splits(cluster, accounts)
+
+
+def _require_choice(cluster: ClusterFile, survivors: Survivors, discard: Collection[str]) -> None:
+    found = [s for s in splits(cluster, survivors) if {s.rescuer, s.other}.isdisjoint(discard)]
+    if found:
+        lines = [f"to keep {kept}'s data: {line}" for kept, line in sides.choices(found).items()]
+        cure = "\n    ".join(["name the side whose writes you give up", *lines])
+        raise HoldfastError("\n".join(sides.describe(found)), place="rebuild", cure=cure)
+
+
 def choose(cluster: ClusterFile, survivors: Survivors, discard: Collection[str]) -> dict[str, str]:
     """By volume, the host. A volume without a usable copy is left out. Raises HoldfastError."""
+    _require_choice(cluster, survivors, discard)
     chosen: dict[str, str] = {}
     for group, rescue in rescues(survivors, discard).items():
         if group not in cluster.groups:
@@ -35,8 +54,10 @@ def choose(cluster: ClusterFile, survivors: Survivors, discard: Collection[str])
                 f"is rescued on {rescue.node}, and unknown here", place=group, cure=cure
             )
         chosen |= dict.fromkeys(copied(cluster).keys() & volumes_of(cluster, group), rescue.node)
+    # A host that loses to a rescue may still have the best copy of the other groups' volumes.
+    ignored = [name for name in discard if not chosen or survivors[name].mark().rescues]
     for name, volume in copied(cluster).items():
-        hosts = [one for one in volume.members if one in survivors and one not in discard]
+        hosts = [one for one in volume.members if one in survivors and one not in ignored]
         hosts = [chosen.pop(name)] if name in chosen else hosts
         if name not in replicated(cluster):
             chosen |= dict.fromkeys([name] if hosts else [], hosts[0] if len(hosts) == 1 else "")
@@ -63,6 +84,34 @@ def without_data(cluster: ClusterFile, chosen: Collection[str]) -> list[str]:
     """The groups that would start on an empty volume."""
     lost = copied(cluster).keys() - chosen
     return [name for name in cluster.groups if lost.intersection(volumes_of(cluster, name))]
+
+
+def lagging(cluster: ClusterFile, survivors: Survivors, chosen: Mapping[str, str]) -> list[str]:
+    """The volumes whose other copies have only followed the chosen one from another site."""
+
+    def follows(copy: Copy, source: Copy) -> bool:
+        # A source that was restored from a backup knows of an earlier time than its follower.
+        heard, told = (one.known.complete_at.get(copy.member, "") for one in (copy, source))
+        return copy.primary == source.member and "" < heard <= told
+
+    found = []
+    for name in chosen.keys() & replicated(cluster):
+        copies = {node: copy for node, host in survivors.items() if (copy := host.copy(name))}
+        source = copies.pop(chosen[name])
+        if copies and all(follows(copy, source) for copy in copies.values()):
+            found.append(name)
+    return found
+
+
+def running(cluster: ClusterFile, survivors: Survivors) -> dict[str, str]:
+    """By group, the survivor that has run it last, unless it was stopped there."""
+    active = [
+        (epoch, group, name)
+        for name, survivor in survivors.items()
+        for group, epoch in survivor.active_groups().items()
+        if group in cluster.groups and cluster.groups[group].enabled
+    ]
+    return {group: name for _, group, name in sorted(active)}
 
 
 def records(

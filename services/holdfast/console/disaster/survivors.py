@@ -10,6 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from holdfast.client.connection import DECIDER
+from holdfast.config.light_witness import LightWitness
 from holdfast.config.model import ClusterFile
 from holdfast.console.deploy import disaster_steps
 from holdfast.console.deploy.bundle import parsed
@@ -28,7 +29,9 @@ SSH_PORT = 22
 
 
 class _Journal(msgspec.Struct):
+    group: str = ""
     epoch: int = 0
+    phase: str = ""
 
 
 def decoded(text: str | None, default: T) -> T:
@@ -79,6 +82,15 @@ class Survivor:
         known = [self.rebuilt().epoch, *(one.epoch for one in self.mark().rescues)]
         return known + [decoded(text, _Journal()).epoch for text in texts]
 
+    def active_groups(self) -> dict[str, int]:
+        """The epoch of each group that is rescued there, or active according to its journal."""
+        state = self.found["state"].items()
+        journals = [
+            decoded(t, _Journal()) for name, t in state if name.startswith("recovery/groups/")
+        ]
+        found = {one.group: one.epoch for one in journals if one.phase in ("active", "recovering")}
+        return found | {rescue.group: rescue.epoch for rescue in self.mark().rescues}
+
     def write_keys(self, where: Path) -> None:
         """Its own keys and certificates. Raises HoldfastError."""
         for name in filter(KEY_FILES.fullmatch, self.found["secrets"]):
@@ -113,6 +125,8 @@ async def look_at(remote: Remote) -> Survivor | None:
 
 async def look_for(cluster: ClusterFile, place: str, user: str) -> Survivor | None:
     """The same at the address of a place. Refuses a machine that is another place."""
+    if LightWitness.of(cluster, place):
+        return None
     address = cluster.places()[place].address
     found = await look_at(Remote(place, address, user))
     if found is not None:
@@ -124,7 +138,10 @@ async def look_for(cluster: ClusterFile, place: str, user: str) -> Survivor | No
 
 
 async def find(cluster: ClusterFile, user: str) -> Machines:
-    """Refuses a machine that is on and lets no ssh in, since it may run groups."""
+    """Refuses a machine that is on and lets no ssh in, since it may run groups.
+
+    A light witness is absent: a rebuild must not wait for a person while the groups are stopped.
+    """
     found: dict[str, Survivor | None] = {}
 
     async def look(name: str) -> None:
@@ -136,7 +153,9 @@ async def find(cluster: ClusterFile, user: str) -> Machines:
                 if await sighting.listens(place.all_addresses(), port):
                     raise
 
-    await side_by_side(map(look, cluster.places()))
+    await side_by_side(
+        look(name) for name in cluster.places() if not LightWitness.of(cluster, name)
+    )
     return Machines(
         survivors={name: one for name in cluster.places() if (one := found.get(name))},
         blank=[name for name in cluster.places() if name in found and found[name] is None],

@@ -1,23 +1,18 @@
 """The checks of the cluster as a whole, by its configuration and what its leader says. Pure."""
 
-import re
 from collections.abc import Iterator
 
 from holdfast.client import rehearsals
 from holdfast.client.findings import findings
 from holdfast.config import machines
-from holdfast.config.addresses import same
 from holdfast.config.agent_table import why_no_proof
-from holdfast.config.model import FenceDevice, LogChannel, Node
+from holdfast.config.light_witness import LightWitness
+from holdfast.config.model import LogChannel
 from holdfast.console.deploy import preflight
 from holdfast.console.deploy.machine import unit_name
 from holdfast.console.doctor.evidence import Evidence, Verdict
 from holdfast.wire.comparisons import cure_of
 
-_BOARDS = re.compile(
-    r"fence_(ipmilan(plus)?|redfish|idrac|drac5?|ilo(\d|_mp)?(_ssh)?|imm|amt(_ws)?|rsa|rsb|alom)"
-)
-"""Agents for a management board inside the host."""
 _NO_FILE = Verdict("skip", "there is no cluster file", "give one with --config")
 
 
@@ -33,6 +28,12 @@ def places(evidence: Evidence) -> Iterator[Verdict]:
         if evidence.keys and name in evidence.keys.shut_out:
             cure = f"`holdfast keys admit {name}` when it is repaired; or remove or replace it"
             yield Verdict("fail", "it is shut out", cure, name)
+        elif (
+            not one.older
+            and evidence.cluster
+            and (light := LightWitness.of(evidence.cluster, name))
+        ):
+            yield Verdict("fail", one.problem, light.advice, name)
         else:
             yield Verdict("skip" if one.older else "fail", one.problem, one.cure, name)
     for name in evidence.examined:
@@ -55,6 +56,8 @@ def keys(evidence: Evidence) -> Iterator[Verdict]:
             yield Verdict("fail", text, cure, name)
         else:
             yield Verdict("pass", "its list of keys is the newest", place=name)
+    for name in sorted(found.keys() - loaded.keys()):
+        yield Verdict("skip", "it does not tell which list its nats-server has", place=name)
 
 
 def backup(evidence: Evidence) -> Iterator[Verdict]:
@@ -237,18 +240,10 @@ def fence_power(evidence: Evidence) -> Iterator[Verdict]:
             yield Verdict("warn", text, "add a fence device or a watchdog", name)
         elif why := machines.unprovable(cluster, name):
             yield Verdict("warn", why, "add a fence device for the machine's power", name)
-        elif all(any(_shares_power(node, one) for one in level) for level in levels):
-            text = "its fence devices lose power with it, and its groups then wait for a person"
-            cure = "add switched outlets as a further level, or a watchdog"
-            yield Verdict("warn", text, cure, name)
+        elif machines.devices_share_power(cluster, name):
+            yield Verdict("warn", *machines.SHARED_POWER, name)
         else:
             yield Verdict("pass", "a level of its fence devices is outside the host", place=name)
-
-
-def _shares_power(node: Node, device: FenceDevice) -> bool:
-    at = device.options.get("ip") or device.options.get("ipaddr") or ""
-    on_host = same(at) in map(same, node.all_addresses())
-    return on_host or bool(_BOARDS.fullmatch(device.agent.rpartition("/")[2]))
 
 
 def notifications(evidence: Evidence) -> Iterator[Verdict]:

@@ -3,26 +3,24 @@
 import asyncio
 import contextlib
 import itertools
-import time
 from collections.abc import Awaitable, Callable
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.checks import ports as search
-from holdfast.client.leader import LEADER_WITHIN
-from holdfast.clock import monotonic
+from holdfast.client.leader import LEADER_WITHIN, read_status, wall_time_of
+from holdfast.client.presence import heard
 from holdfast.config import ClusterFile, examination, ports
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy import custody
-from holdfast.console.deploy.preflight import heard
 from holdfast.console.doctor.access import ASK_WITHIN, Access, Asker
-from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running, Unexamined
+from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Running, Unexamined
 from holdfast.errors import HoldfastError
 from holdfast.events import decode_data, decode_envelope
 from holdfast.events.hands import GroupStarted
 from holdfast.history import channels
 from holdfast.history.feed import replay
-from holdfast.keys import pins
+from holdfast.keys import clocks, pins
 from holdfast.local import gatherer
 from holdfast.wire import (
     Refused,
@@ -34,7 +32,7 @@ from holdfast.wire import (
     TryReply,
     TryRequest,
 )
-from holdfast.wire.inspections import ClockReply, ClockRequest, FactsReply, FactsRequest
+from holdfast.wire.inspections import FactsReply, FactsRequest
 
 CLOCK_READINGS = 3
 FACTS_WITHIN, TRY_WITHIN, TRY_ALL_WITHIN, RECORD_WITHIN = 30.0, 20.0, 60.0, 20.0
@@ -43,7 +41,7 @@ LOOK_THERE = "run `holdfast doctor` on that place, and see the log of its failov
 SILENT = Unexamined("it does not answer", f"is it on? If so, {LOOK_THERE}")
 OLDER = Unexamined(
     "it is alive, but its version, or the configuration of its bus, is too old to be examined",
-    "run `holdfast upgrade`, or examine it over ssh with --host",
+    UPGRADE,
     older=True,
 )
 NO_LEADER = Unexamined(
@@ -89,23 +87,14 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
     )
 
 
-async def compare_clock(read: Callable[[], Awaitable[float | None]]) -> Clock | None:
-    """By the quickest of some readings; None if there was none."""
-    found = []
-    for _ in range(CLOCK_READINGS):
-        began, wall = monotonic(), time.time()
-        if (theirs := await read()) is not None:
-            half = (monotonic() - began) / 2
-            found.append(Clock(theirs - wall - half, half))
-    return min(found, key=lambda one: one.error, default=None)
+async def compare_clock(read: Callable[[], Awaitable[list[float]]]) -> clocks.Clock | None:
+    """Return the quickest of some readings of a clock, or None if there was none."""
+    found = [clock for _ in range(CLOCK_READINGS) for clock in await clocks.compare(read)]
+    return min(found, key=lambda clock: clock.error, default=None)
 
 
 async def _examine(asker: Asker, place: str) -> Examined | Unexamined:
-    async def read() -> float | None:
-        reply = await asker.ask(ClockRequest(place=place), ClockReply, ASK_WITHIN)
-        return reply.now if isinstance(reply, ClockReply) else None
-
-    if (clock := await compare_clock(read)) is None:
+    if (clock := await compare_clock(lambda: wall_time_of(asker.bus, place, ASK_WITHIN))) is None:
         return SILENT
     reply = await asker.ask(FactsRequest(place=place), FactsReply, FACTS_WITHIN)
     if isinstance(reply, FactsReply):
@@ -118,7 +107,7 @@ async def _examine(asker: Asker, place: str) -> Examined | Unexamined:
 async def _examine_here(access: Access, cluster: ClusterFile) -> Examined:
     plan = examination.plan(cluster, access.place, str(access.states[access.place]))
     async with gatherer.started(access.place, "") as running:
-        return Examined(facts=await running.gather(plan), clock=Clock(0.0, 0.0))
+        return Examined(facts=await running.gather(plan), clock=clocks.OWN)
 
 
 async def _is_alive(
@@ -145,6 +134,8 @@ async def _running(asker: Asker, cluster: ClusterFile) -> Running | None:
     status = await asker.insist(StatusRequest(), StatusReply, LEADER_WITHIN)
     if status is None:
         return None
+    with contextlib.suppress(HoldfastError):  # a place that has just died is not one that is older
+        status = await read_status(asker.bus)
     return Running(status=status, tried=tried, ran_on=ran_on, channels=complaints)
 
 

@@ -8,12 +8,15 @@ from holdfast.checks.ports import ClosedPorts
 from holdfast.client.findings import Finding
 from holdfast.config import ClusterFile
 from holdfast.console.config.validation import Judged
+from holdfast.keys.clocks import Clock
 from holdfast.keys.pins import Pins
 from holdfast.local.facts import Endpoint, Facts
 from holdfast.wire import StatusReply, Tried
 from holdfast.wire.inspections import DeviceProblem
 
 Result = Literal["pass", "warn", "fail", "skip"]
+UPGRADE = "run `holdfast upgrade`, or examine it over ssh with --host"
+"""The cure for a place whose version does not give a fact."""
 
 
 class Verdict(msgspec.Struct, frozen=True):
@@ -23,13 +26,6 @@ class Verdict(msgspec.Struct, frozen=True):
     text: str
     cure: str = ""
     place: str = ""
-
-
-class Clock(msgspec.Struct, frozen=True):
-    """The seconds by which a clock is ahead of this machine's, give or take `error`."""
-
-    ahead: float
-    error: float
 
 
 class Examined(msgspec.Struct, frozen=True, kw_only=True):

@@ -12,6 +12,7 @@ from dataclasses import replace
 from holdfast.checks import ports as search
 from holdfast.client.connection import Which, state_folder
 from holdfast.config import ClusterFile, examination, ports
+from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from holdfast.config.model import Bus
 from holdfast.console.config.validation import judge
@@ -28,6 +29,9 @@ from holdfast.local.facts import Endpoint, Plan
 
 ALL, MOST_HOSTS = "all", 30
 LOGIN_WITHIN = 45.0
+_LIGHT = Unexamined(
+    "a light witness is not reached over ssh", "run the doctor without --host", older=True
+)
 _HOST = re.compile(r"(?:(\w[\w.@-]*)@)?([\w:][\w.:%-]*)")
 
 
@@ -95,7 +99,8 @@ class _Visit:
         self._gatherers: dict[str, gatherer.Gatherer] = {}
         self._held: dict[str, list[Endpoint]] = {}
         self.examined: dict[str, Examined] = {}
-        self.unexamined: dict[str, Unexamined] = {}
+        light = [name for name in remotes if cluster and LightWitness.of(cluster, name)]
+        self.unexamined: dict[str, Unexamined] = dict.fromkeys(light, _LIGHT)
 
     async def each(self, step: Callable[[str], Awaitable[None]]) -> None:
         """Take a step on every machine that has answered so far."""
@@ -119,7 +124,11 @@ class _Visit:
     async def examine(self, name: str) -> None:
         """Gather, and try the ports that the other machines have open."""
         running, blank = self._gatherers[name], [one for one, held in self._held.items() if held]
-        clock = await compare_clock(running.clock)
+
+        async def read() -> list[float]:
+            return [await running.clock()]
+
+        clock = await compare_clock(read)
         assert clock is not None
         plan = self._plan(name, blank)
         connect = [one for one in plan.connect if self._is_open(one)]

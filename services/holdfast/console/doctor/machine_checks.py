@@ -6,20 +6,16 @@ from collections.abc import Iterator
 
 from holdfast.config import ClusterFile
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
-from holdfast.console.deploy.machine import STATE, STORE, unit_name
-from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
-from holdfast.kinds.vm import apparmor
+from holdfast.console.deploy.machine import STATE, STORE
+from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Verdict
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.volume.section import VolumeResource
-from holdfast.local.facts import GATHER_WITHIN, Disk
+from holdfast.local import reboot
+from holdfast.local.facts import FASTER_DISK, GATHER_WITHIN, TOO_SLOW_SYNC, Disk
 
-SLOW_SYNC, TOO_SLOW_SYNC = 0.1, 1.0
-"""Seconds. A takeover waits for several syncs in a row, and a write of the store for 3 s."""
+SLOW_SYNC = 0.1
 ROOM = 6 << 30
-_VOLATILE, _REMOTE = ("tmpfs", "ramfs"), ("nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.sshfs")
-_HOST_SERVICES = ("storage_replication", "monitor", "recovery")
 _LATE = Verdict("skip", f"not found out within {GATHER_WITHIN:.0f} s", "run the doctor again")
-_FASTER = "put it on a faster local disk, or take other load off this one"
 _SCANNED_BY_LVM = re.compile(r"/dev/((disk|md|zvol)/(?!by-id/dm-).*|[^/]+)")
 """The names of block devices other than logical volumes."""
 
@@ -63,14 +59,12 @@ def _disk(disk: Disk, *, lasting: bool) -> Verdict | None:
     if disk.error:
         cure = "free space there, and see `dmesg` for errors of the disk"
         return Verdict("fail", f"{disk.folder} cannot be written: {disk.error}", cure)
-    if lasting and disk.kind in _VOLATILE + _REMOTE:
-        harm = "a reboot loses its votes" if disk.kind in _VOLATILE else "votes need that server"
-        text = f"{disk.folder} is on {disk.kind}, so {harm}"
-        return Verdict("fail", text, "put it on a local disk")
+    if lasting and (unfit := reboot.not_lasting(disk.folder, disk.kind)):
+        return Verdict("fail", *unfit)
     if disk.sync < SLOW_SYNC:
         return None
     text = f"a sync in {disk.folder} takes {disk.sync * 1000:.0f} ms, and a takeover waits for it"
-    return Verdict("warn" if disk.sync < TOO_SLOW_SYNC else "fail", text, _FASTER)
+    return Verdict("warn" if disk.sync < TOO_SLOW_SYNC else "fail", text, FASTER_DISK)
 
 
 def watchdog(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
@@ -143,12 +137,9 @@ def boot(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
         return
     if system.installed == "systemd":
         is_host = evidence.cluster is not None and place in evidence.cluster.nodes
-        services = ("bus", "failover_decider", *(_HOST_SERVICES if is_host else ()))
-        wanted = [unit_name(one) for one in services]
-    if off := [one for one in wanted if units.get(one) != "enabled"]:
-        unmask = "`systemctl unmask`, then " * any("masked" in units.get(one, "") for one in off)
-        text = f"{', '.join(off)} would not start after a reboot"
-        yield Verdict("fail", text, f"{unmask}`systemctl enable {' '.join(off)}`")
+        wanted = reboot.needed_units(host=is_host)
+    if off := reboot.not_enabled(wanted, units):
+        yield Verdict("fail", *off)
     else:
         yield Verdict("pass", "its units are enabled")
 
@@ -168,23 +159,22 @@ def security(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdic
     if seen.denial:
         cure = f"allow it with {'audit2allow' if seen.selinux else 'aa-logprof'}, on every place"
         problems.append(Verdict("warn", f"denied within the last day: {seen.denial}", cure))
-    if evidence.cluster is not None and seen.qemu_rules is not None:
-        copies = _guest_copies(evidence.cluster, place)
-        sockets = [apparmor.with_views(one.socket) for one in copies if one.socket]
-        for rule in apparmor.missing_rules(seen.qemu_rules, sockets):
-            text = "no rule lets QEMU use all sockets of a volume and of its rehearsals"
-            cure = f"add `{rule}` to /etc/apparmor.d/local/abstractions/libvirt-qemu"
-            problems.append(Verdict("warn", text, cure))
     yield from problems or [Verdict("pass", "neither SELinux nor AppArmor is seen to interfere")]
 
 
 def lvm(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
     """udev activates a guest's LVM on the disk of a copy, which locks the data path out."""
-    settings = found.facts.system.lvm_devices_section if found.facts.system else ""
-    if evidence.cluster is None or not settings or "use_devicesfile=1" in settings:
+    copies = _guest_copies(evidence.cluster, place) if evidence.cluster else ()
+    if not (paths := [copy.path for copy in copies if _SCANNED_BY_LVM.fullmatch(copy.path)]):
         return
-    paths = (one.path for one in _guest_copies(evidence.cluster, place))
-    for path in filter(_SCANNED_BY_LVM.fullmatch, paths):
+    if (system := found.facts.system) is None or (settings := system.lvm_devices_section) is None:
+        yield (
+            Verdict("skip", "its version does not tell LVM's filter", UPGRADE) if system else _LATE
+        )
+        return
+    if not settings or "use_devicesfile=1" in settings:
+        return
+    for path in paths:
         is_link = path.startswith(("/dev/disk/", "/dev/zvol/"))
         infix = "-part" if is_link else "p" * path[-1].isdigit()
         rejected = _filtered(settings, path) == _filtered(settings, f"{path}{infix}1") == "r"

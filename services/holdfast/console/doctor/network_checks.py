@@ -1,11 +1,10 @@
 """The checks that compare places with each other: ports, packet sizes, clocks, versions. Pure."""
 
-import statistics
 from collections.abc import Iterator
 
 from holdfast.client.trials import differing
-from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
-from holdfast.keys.confirmation import LASTS
+from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Verdict
+from holdfast.keys.clocks import CURE, HARM, OWN, TOO_FAR, Clock, usual
 from holdfast.local.facts import Endpoint
 
 SKEW = 1.0
@@ -81,30 +80,22 @@ def clocks(evidence: Evidence) -> Iterator[Verdict]:
     if not found:
         yield Verdict("skip", "no place was examined")
         return
-    # Of two places, the one that agrees with this machine is taken to be right.
-    usual = min(
-        (statistics.median_low, statistics.median_high),
-        key=lambda median: abs(median(one.ahead for one in found.values())),
-    )(one.ahead for one in found.values())
-    doubt = next(one.error for one in found.values() if one.ahead == usual)
+    middle = usual(found.values())
     problems = [
-        _skew(one.ahead - usual, "its clock", "the other places", name)
-        for name, one in found.items()
-        if abs(one.ahead - usual) - one.error - doubt > SKEW
+        _skew(off, "its clock", "the other places", name)
+        for name, clock in found.items()
+        if (off := clock.against(middle)).beyond(SKEW)
     ]
-    if abs(usual) - doubt > SKEW:
-        problems.append(_skew(-usual, "the clock of this machine", "the places", ""))
+    if (own := OWN.against(middle)).beyond(SKEW):
+        problems.append(_skew(own, "the clock of this machine", "the places", ""))
     yield from problems or [Verdict("pass", f"no clock is seen to be more than {SKEW:.0f} s off")]
 
 
-def _skew(ahead: float, whose: str, others: str, place: str) -> Verdict:
-    refused = abs(ahead) >= LASTS
-    harm = "times in the record mislead"
-    if refused:
-        harm = "`fence confirm`, `fence allow` and new configurations can be refused"
-    text = f"{whose} is {abs(ahead):.0f} s {'ahead of' if ahead > 0 else 'behind'} {others}"
-    cure = "run chrony or systemd-timesyncd there; `timedatectl` shows whether it works"
-    return Verdict("fail" if refused else "warn", f"{text}, so {harm}", cure, place)
+def _skew(clock: Clock, whose: str, others: str, place: str) -> Verdict:
+    if clock.beyond(TOO_FAR):
+        return Verdict("fail", f"{whose} is {clock} {others}, so {HARM}", CURE, place)
+    text = f"{whose} is {clock} {others}, so times in the record mislead"
+    return Verdict("warn", text, CURE, place)
 
 
 def versions(evidence: Evidence) -> Iterator[Verdict]:
@@ -122,9 +113,13 @@ def versions(evidence: Evidence) -> Iterator[Verdict]:
         *_differs("the kernel", {name: one.kernel for name, one in hosts.items()}, alike),
     ]
     for name, one in known.items():
-        if one.former_python:
+        if one.former_python is None and one.installed == "systemd":
+            problems.append(Verdict("skip", "its version does not tell its Python", UPGRADE, name))
+        elif one.former_python:
             text = f"Holdfast runs on Python {one.former_python}, which the system may remove"
-            problems.append(Verdict("warn", text, "docs/upgrading.md has the steps", name))
+            problems.append(
+                Verdict("warn", text, "`holdfast manual upgrading` has the steps", name)
+            )
     for group, tried in evidence.running.tried.items() if evidence.running else ():
         problems += [Verdict("warn", f"in {group}, {text}", alike) for text in differing(tried)]
     few = Verdict("skip", "fewer than two places were examined")

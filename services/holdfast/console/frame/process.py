@@ -102,6 +102,9 @@ def run(app: App, words: list[str]) -> int:
     return ERROR
 
 
+_ERROR_KEYS = ("place", "problem", "cure", "repairs", "command")
+
+
 def _print_error(error: HoldfastError, words: list[str], *, text: bool = True) -> None:
     each = error.each()
     reasons = [f"{one.place}: {one.problem}" for one in each]
@@ -114,7 +117,7 @@ def _print_error(error: HoldfastError, words: list[str], *, text: bool = True) -
                 done=False,
                 changed=None,
                 reason="; ".join(reasons),
-                errors=[{"place": e.place, "problem": e.problem, "cure": e.cure} for e in each],
+                errors=[{key: getattr(one, key) for key in _ERROR_KEYS} for one in each],
                 # A monitor that counts the problems in `status` must not find none.
                 **({"wrong": reasons} if words[0] == "status" else {}),
             )

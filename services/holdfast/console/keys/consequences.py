@@ -5,11 +5,12 @@ from typing import Any
 
 import msgspec
 
+from holdfast.client.presence import heard
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.redaction import REMOVED, Redactor
 from holdfast.config.volumes import DrbdVolume
-from holdfast.console.deploy.preflight import heard, owned
+from holdfast.console.deploy.preflight import owned
 from holdfast.wire import StatusReply
 
 WITHOUT_TLS = (

@@ -16,7 +16,6 @@ import psutil
 from holdfast.config.model import Group
 from holdfast.console.protect import idle_data, named_paths, processes, questions
 from holdfast.console.protect.draft import Extra, Found, Owners
-from holdfast.console.protect.jobs import jobs_of
 from holdfast.console.protect.processes import below, outermost
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
@@ -50,6 +49,8 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
     if found.contained:
         paths = [*found.written, *found.read]
         return replace(found, named=paths, written=[p for p in found.written if p not in leave])
+    running = [pid for unit in found.members for pid in unit.pids]
+    leave = [*leave, *await asyncio.to_thread(processes.empty_jails, running)]
     setups = [await setup_of(one.service) for one in found.members]
     files = [file for setup in setups for file in files_of(setup)]
     whole = await asyncio.to_thread(_of_units, found, files, leave)
@@ -80,18 +81,6 @@ async def pids_of(group: Group, found: Found) -> list[int]:
     except ActionFailed as error:
         raise HoldfastError(str(error), place=found.title, cure="correct that first") from error
     return [*found.pids, *(pid for one in cgroups for pid in one.pids())]
-
-
-async def jobs(found: Found, folders: Sequence[str]) -> list[str]:
-    """A sentence for each timer and cron job of the service that would not follow its group."""
-    sections = [one.service for one in found.members if isinstance(one.service, SystemdResource)]
-    units = [name for one in sections for name in (one.name, *(one.triggers or ()))]
-    data = [one for one in (*found.written, *folders) if not below(one, written.CACHES)]
-    try:
-        phrases = await jobs_of(units, list(owners(found, [], []).users), data)
-    except ActionFailed as error:
-        return [f"its timers and cron jobs are not known: {error}"]
-    return [f"{one}, and does not follow the group: see docs/protect-data.md" for one in phrases]
 
 
 def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:

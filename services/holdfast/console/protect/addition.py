@@ -17,7 +17,7 @@ from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.draft import Found, with_keys
 from holdfast.console.protect.mover import Mover
 from holdfast.console.protect.processes import below, outermost
-from holdfast.console.protect.proposal import ask
+from holdfast.console.protect.surveying import ask
 from holdfast.kinds.adoptable import may_stay, needs_its_data
 from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
@@ -52,6 +52,7 @@ async def propose(
     if above := [path for path in new if any(below(one, [path]) for one in started.mounted)]:
         return Addition(problems=[f"{above[0]} holds a folder that has moved: {anew}"])
     pids = await accounting.pids_of(cluster.groups[change.group], found)
+    pids += [pid for unit in found.companions for pid in unit.pids]
     verb = "measure" if found.contained else "measure-linked"
     said = await folders.run(Task(store="", paths=new), verb, *map(str, pids))
     measured = msgspec.json.decode(said, type=Measured)

@@ -3,8 +3,9 @@
 The operator's file keeps its comments and order.
 """
 
+import dataclasses
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -28,6 +29,7 @@ from holdfast.local.written import Nature
 from holdfast.parsing.text import decoded_loosely
 from holdfast.structs import replace
 
+Service = SystemdResource | ContainerResource | VmResource
 NAME = "the new cluster file"
 KEEP = "surrogateescape"
 """A comment may be in a Windows code page: its bytes stay as they are."""
@@ -51,7 +53,7 @@ class Found:
 
     title: str
     name: str
-    service: SystemdResource | ContainerResource | VmResource
+    service: Service
     running: list[str]
     listeners: list[Listener]
     written: list[str]
@@ -62,6 +64,8 @@ class Found:
     """It runs a container whose mounts no engine has told."""
     pids: list[int] = field(default_factory=list)
     """A process in each of its control groups."""
+    cgroup: str = ""
+    """A unit's control group, which outlasts a restart."""
     contained: bool = False
     """It runs in containers, in which a link leads elsewhere than on the host."""
     restart_takes: float = 2.0
@@ -86,6 +90,19 @@ class Found:
     def members(self) -> list["Found"]:
         """All of its units, in the order of their start."""
         return sorted([*self.companions, self], key=lambda one: one.title.endswith(".timer"))
+
+    def without_stop_holds(self) -> "Found":
+        """Return the service without the key `stop_holds`, which versions before 1.1.0 refuse."""
+        companions = [unit.without_stop_holds() for unit in self.companions]
+        service = without_stop_holds(self.service)
+        return dataclasses.replace(self, service=service, companions=companions)
+
+
+def without_stop_holds(service: Service) -> Service:
+    """Return a section without the key `stop_holds`."""
+    if isinstance(service, SystemdResource):
+        return replace(service, stop_holds=msgspec.UNSET)
+    return service
 
 
 class Owners(NamedTuple):
@@ -146,16 +163,12 @@ class Draft:
         resources |= self.data.resources(moving=alone) if self.data else {}
         resources |= {key: {"kind": "volume", "volume": one} for key, one in self.volumes.items()}
         for member in self.found.members:
-            keys = _keys(member.service)
-            if checks := self.checks.get(member.title):
-                keys["checks"] = tomlkit.array()
-                keys["checks"].extend(_inline(_keys(check)) for check in checks)
+            keys = _member_keys(member, self.checks.get(member.title, []))
             if not managed:
                 keys["managed"] = False
             if self.local_data and not alone:
                 keys["local_data"] = self.local_data
-            names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
-            resources[next(name for name in names if name not in resources)] = keys
+            resources[_free_name(member, resources)] = keys
         head: dict[str, Any] = {"nodes": self.nodes}
         if self.client_ports is not None:
             head["client_ports"] = self.client_ports
@@ -214,8 +227,44 @@ def with_keys(file: bytes, group: str, keys: Mapping[str, Any], resource: str = 
     return as_new(tomlkit.dumps(document).encode(errors=KEEP))
 
 
+def with_members(
+    file: bytes, group: str, checks: Sequence[tuple[Found, list[Check]]], leave: Sequence[str]
+) -> New:
+    """Return the file with these units and their checks at a group's end. Raises HoldfastError."""
+    known = dict[str, Any](as_new(file).cluster.groups[group].resources)
+    try:
+        document: Any = tomlkit.parse(_text(file))
+        resources = document["groups"][group]["resources"]
+        for member, its in checks:
+            name = _free_name(member, known)
+            staying = {"local_data": list(leave)} if leave else {}
+            known[name] = resources[name] = _member_keys(member, its) | staying
+    except TOMLKitError as error:
+        cure = "add the unit with `holdfast config edit`"
+        raise HoldfastError(str(error), place=f"groups.{group}", cure=cure) from error
+    return as_new(tomlkit.dumps(document).encode(errors=KEEP))
+
+
+def _member_keys(member: Found, checks: Sequence[Check]) -> dict[str, Any]:
+    keys = _keys(member.service)
+    if checks:
+        keys["checks"] = tomlkit.array()
+        keys["checks"].extend(_inline(_keys(check)) for check in checks)
+    return keys
+
+
+def _free_name(member: Found, taken: Mapping[str, Any]) -> str:
+    names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
+    return next(name for name in names if name not in taken)
+
+
 def _text(file: bytes) -> str:
     return decoded_loosely(file, NAME)[0]
+
+
+def inline_keys(section: msgspec.Struct) -> InlineTable:
+    """Return the keys of a section that differ from their defaults."""
+    return _inline(_keys(section))
 
 
 def _inline(keys: dict[str, Any]) -> InlineTable:

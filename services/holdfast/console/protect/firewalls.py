@@ -19,9 +19,13 @@ async def with_client_ports(bus: Bus, base: bytes, draft: Draft, *, accepted: bo
     cluster, public = appended(base, draft.section()).cluster, _public_ports(draft)
     if not accepted and {*public} <= ports.client_ports(cluster.groups[draft.group]).keys():
         return draft
-    # A place of an earlier version could not read the key.
-    known = await asyncio.gather(*map(search.OverBus(bus).takes_part, cluster.places()))
-    return replace(draft, client_ports=[] if accepted else public) if all(known) else draft
+    known = await all_current(bus, cluster)
+    return replace(draft, client_ports=[] if accepted else public) if known else draft
+
+
+async def all_current(bus: Bus, cluster: ClusterFile) -> bool:
+    """Return whether every place can read the keys of 1.1.0, in which the trial of ports began."""
+    return all(await asyncio.gather(*map(search.OverBus(bus).takes_part, cluster.places())))
 
 
 async def closed_ports(

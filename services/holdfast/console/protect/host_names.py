@@ -5,6 +5,7 @@ import mmap
 import os
 import re
 import socket
+import struct
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import islice
@@ -19,8 +20,7 @@ from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import written
 
 DEPTH, MOST_ENTRIES = 4, 50_000
-_PASSING = re.compile(r"\d{8}|\.(pid|lock|sock|err|log)\b")
-"""Unique names, as in a Maildir, hold the host's name without depending on it."""
+_AT_SECURE = 23
 _GO = b"\xff Go buildinf:"
 
 
@@ -30,7 +30,7 @@ def kept(found: Found, folders: Sequence[str]) -> tuple[Found, list[str]]:
     name = _given(pids) or socket.gethostname()
     if found.contained or not (path := _named_after(name, folders)):
         return found, []
-    if not any(map(_asks_the_library, pids)):
+    if not any(map(_asks_the_library, pids)) or any(map(_ignores_preloads, pids)):
         return found, [
             f"{path} is named after this host, and the program cannot be given that name on another"
             f" node: write the name {name} into its settings on every node, then add"
@@ -46,12 +46,6 @@ def kept(found: Found, folders: Sequence[str]) -> tuple[Found, list[str]]:
     return replace(named(found), companions=companions, named_after_host=path), []
 
 
-def is_named_after(host: str, name: str) -> bool:
-    """Whether the name of a file or folder holds that of the host as a word. Pure."""
-    word = rf"(?i)(?<![a-z0-9.]){re.escape(host.partition('.')[0])}(?![a-z0-9])"
-    return bool(re.search(word, name)) and not _PASSING.search(re.sub(word, "", name))
-
-
 def _named_after(host: str, folders: Sequence[str]) -> str:
     for folder in folders:
         deepest = folder.count("/") + DEPTH
@@ -63,7 +57,7 @@ def _named_after(host: str, folders: Sequence[str]) -> str:
             folder,
             *(one for one, _ in islice(written.walk(enter, folder), MOST_ENTRIES)),
         ]:
-            if is_named_after(host, os.path.basename(path)):
+            if written.is_named_after(host, os.path.basename(path)):
                 return path
     return ""
 
@@ -85,6 +79,13 @@ def _asks_the_library(pid: int) -> bool:
         others = [one for one in libraries if not re.search(r"/libc[.-]", one)]
         if libraries and not _contains(program, _GO):
             return any(_contains(one, b"gethostname\0") for one in (program, *others))
+    return False
+
+
+def _ignores_preloads(pid: int) -> bool:
+    """Return whether the loader runs a program in secure mode, as with file capabilities."""
+    with contextlib.suppress(OSError, struct.error), open(f"/proc/{pid}/auxv", "rb") as vector:
+        return bool(dict(struct.iter_unpack("LL", vector.read())).get(_AT_SECURE))
     return False
 
 

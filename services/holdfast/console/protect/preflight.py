@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_interface
 from pathlib import PurePosixPath
 
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import changes
 from holdfast.config.model import Group
 from holdfast.console.protect.draft import Draft, Found, appended
 from holdfast.kinds.address.section import AddressResource
@@ -47,7 +48,11 @@ def whole(group: Group) -> bool:
 def of_begun(draft: Draft, base: bytes, cluster: ClusterFile) -> Iterator[str]:
     """Why the group in `cluster` is no step of this takeover. `base`: the file without it."""
     steps = (draft.section(alone=True, managed=managed) for managed in (False, True))
-    if all(appended(base, step).cluster != cluster for step in steps):
+    # A step is appended, but other groups may have been added behind it since.
+    found = (
+        {change.key for change in changes(appended(base, step).cluster, cluster)} for step in steps
+    )
+    if all(keys - {("groups",)} for keys in found):
         yield (
             f"the group {draft.group} has it already, with other keys: give the same options as "
             "before, or use `holdfast config edit`"
@@ -76,8 +81,11 @@ def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
         elif (draft.data or isinstance(draft.local_data, list)) and _places(answer) is None:
             yield f"{node}: {TOO_OLD}"
         yield from (f"{node}: {why}" for why in (answer.details.lacks if answer.details else []))
-        if other and answer.running:
-            yield f"{node}: {draft.found.title} runs there too: {_stop(draft.found)}"
+        # A timer does no work by itself, and is stopped when the node joins the group.
+        if other and answer.running and not draft.found.title.endswith(".timer"):
+            stateless = draft.address and not draft.found.written and draft.found.cgroup
+            follow = "; or give --follow if it is to run on every node" if stateless else ""
+            yield f"{node}: {draft.found.title} runs there too: {_stop(draft.found)}{follow}"
         elif other and answer.ports_in_use:
             ports = ", ".join(map(str, answer.ports_in_use))
             cure = "`ss -lntp` there shows which; end it, or change its port"

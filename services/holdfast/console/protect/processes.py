@@ -5,6 +5,7 @@ import os
 import re
 import stat
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from pathlib import Path, PurePosixPath
 
 import psutil
@@ -57,6 +58,18 @@ def accounts(pids: Iterable[int]) -> set[int]:
         with contextlib.suppress(psutil.NoSuchProcess):
             found.add(process.uids().real)
     return {uid for uid in found - {0, NOBODY} if 0 not in found or uid not in PEOPLE}
+
+
+def empty_jails(pids: Iterable[int]) -> list[str]:
+    """Return the folders that processes have as their root, and that hold only sockets and /dev."""
+    found = set[str]()
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            root = Path(os.readlink(f"/proc/{pid}/root"))
+            entries = list(islice(root.iterdir(), 16))
+            if entries and all(entry.name == "dev" or entry.is_socket() for entry in entries):
+                found.add(str(root))
+    return sorted(found)
 
 
 def have_root(pids: Iterable[int]) -> bool:

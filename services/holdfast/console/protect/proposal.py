@@ -8,10 +8,8 @@ from itertools import islice
 import msgspec
 
 from holdfast import structs
-from holdfast.bus import subjects
-from holdfast.bus.bus import Bus, BusError
+from holdfast.bus.bus import Bus
 from holdfast.client import configurations
-from holdfast.client.connection import Unreachable
 from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
 from holdfast.config.model import Group
@@ -28,6 +26,9 @@ from holdfast.console.protect import (
     idle_data,
     port_check,
     preflight,
+    reachability,
+    routing,
+    timers,
 )
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import (
@@ -37,19 +38,18 @@ from holdfast.console.protect.draft import (
     appended,
     as_name,
     as_new,
-    local_checks,
     without,
 )
 from holdfast.console.protect.observation import Observation
-from holdfast.console.protect.processes import below, have_root, outermost
+from holdfast.console.protect.processes import below, outermost
+from holdfast.console.protect.surveying import ask, proposal_of, survey
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
 from holdfast.kinds.section import Check, HandshakeCheck
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local.mounts import is_shared_storage, within
-from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
-
-SURVEY_WITHIN = 50.0
+from holdfast.wire.surveys import MOST, Proposal
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,6 +80,8 @@ class Proposed:
     """Of a move that has not begun."""
     staying: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    jobs: list[str] = field(default_factory=list)
+    """Those of the warnings that are about timers and cron jobs."""
 
 
 async def propose(
@@ -95,6 +97,8 @@ async def propose(
     group = begun or options.group or as_name(found.name)
     nodes = options.nodes or list(cluster.nodes)
     check_names(cluster, None if begun else group, nodes)
+    extras = [extra for extra in found.extras if not preflight.mounting(cluster, extra.file)]
+    found = await timers.joined(bus, cluster, replace(found, extras=extras), nodes, options.leave)
     if begun:
         found, checks = _as_begun(cluster.groups[begun], found)
         unchecked, misnamed = list[str](), list[str]()
@@ -113,6 +117,8 @@ async def propose(
             title: [one for one in chosen if not isinstance(one, HandshakeCheck)]
             for title, chosen in checks.items()
         }
+    if not begun and not await firewalls.all_current(bus, cluster):
+        found = found.without_stop_holds()
     draft = Draft(
         group=group,
         nodes=list(dict.fromkeys([home, *nodes])),
@@ -135,7 +141,7 @@ async def propose(
         proposed = await _with_data(cluster, proposed, options, name, options.move)
     proposed = await _accounted(bus, cluster, proposed, options)
     for companion in found.companions:
-        proposed = await _with_companion(bus, as_new(base).cluster, proposed, companion)
+        proposed = await with_companion(bus, as_new(base).cluster, proposed, companion)
     proposed = await _with_ports(bus, proposed, accepted=options.any_firewall)
     problems = await _problems(proposed, cluster, options, resumed=bool(begun))
     warnings = [
@@ -154,6 +160,7 @@ async def _with_ports(bus: Bus, proposed: Proposed, *, accepted: bool) -> Propos
     """The proposal with its clients' ports, and with what the firewalls have against it."""
     draft = await firewalls.with_client_ports(bus, proposed.base, proposed.draft, accepted=accepted)
     problems, warnings = await firewalls.closed_ports(bus, proposed.base, draft, accepted=accepted)
+    problems += [] if accepted else await reachability.refusals(draft)
     return replace(
         proposed,
         draft=draft,
@@ -178,10 +185,11 @@ def _as_begun(group: Group, found: Found) -> tuple[Found, dict[str, list[Check]]
     sections = {one.title: preflight.resource_of(group, one.service)[1] for one in found.members}
 
     def named(unit: Found) -> Found:
-        name = getattr(sections[unit.title], "host_name", None)
-        return (
-            replace(unit, service=structs.replace(unit.service, host_name=name)) if name else unit
-        )
+        begun = sections[unit.title]
+        if not isinstance(begun, SystemdResource) or not isinstance(unit.service, SystemdResource):
+            return unit
+        kept = structs.replace(unit.service, host_name=begun.host_name, stop_holds=begun.stop_holds)
+        return replace(unit, service=kept)
 
     whole = replace(named(found), companions=[named(one) for one in found.companions])
     return whole, {title: one.checks for title, one in sections.items()}
@@ -196,8 +204,9 @@ async def _problems(
     problems = [
         *preflight.of_nodes(draft, answers, resumed=resumed),
         *preflight.of_address(draft, cluster),
+        *await routing.refusals(draft.address, draft.nodes[0]),
         *preflight.of_data(draft, as_new(base).cluster, answers, local_data=options.local_data),
-        *(f"{one.problem}: {one.cure}" for one in [*refused(new), *claimed]),
+        *(f"{one.problem}: {one.cure}" for one in [*refused(new, cluster), *claimed]),
     ]
     if resumed:
         problems += preflight.of_begun(draft, base, cluster)
@@ -242,10 +251,6 @@ async def _with_data(
             "no data folder is found that can be moved: name it with --data, or repeat this while "
             "a client writes. If the service keeps no data, leave --move-data out"
         )
-        if not found.contained and have_root(pids):
-            people = await asyncio.to_thread(list, idle_data.of_people())
-            found = replace(found, extras=[*found.extras, *people])
-            proposed = replace(proposed, draft=replace(draft, found=found))
         undecided = accounting.account(found, [], options.leave).undecided
         explained = undecided and not options.local_data
         return replace(proposed, problems=[*measured.unmovable, *[problem] * (not explained)])
@@ -288,7 +293,8 @@ async def _accounted(
     ]
     accepted = options.local_data or len(draft.nodes) == 1
     problems += [] if accepted else account.undecided
-    warnings = [*account.undecided * accepted, *await accounting.jobs(found, following)]
+    jobs = await timers.left_behind(found, following, options.leave) if len(draft.nodes) > 1 else []
+    warnings = [*account.undecided * accepted, *jobs]
     if following:
         aliases = await asyncio.to_thread(accounting.aliases, found, following, options.leave)
         aliases = dict(islice(aliases.items(), MOST))
@@ -303,12 +309,14 @@ async def _accounted(
             warnings += proposed.measured.warnings
         proposed = replace(proposed, answers=answers)
     problems = [*proposed.problems, *problems]
-    return replace(proposed, problems=problems, staying=account.staying, warnings=warnings)
+    return replace(
+        proposed, problems=problems, staying=account.staying, warnings=warnings, jobs=jobs
+    )
 
 
 def _data_proposal(proposed: Proposed, following: list[str], aliases: dict[str, str]) -> Proposal:
     draft, volume = proposed.draft, proposed.volume
-    proposal = _proposal(draft.found, draft.address)
+    proposal = proposal_of(draft.found, draft.address)
     # A volume's ids are translated on each node, but those on a share are not.
     owners = accounting.owners(draft.found, [], []) if _shared(proposed) else Owners({}, {})
     return structs.replace(
@@ -322,7 +330,7 @@ def _data_proposal(proposed: Proposed, following: list[str], aliases: dict[str, 
     )
 
 
-async def _with_companion(
+async def with_companion(
     bus: Bus, others: ClusterFile, proposed: Proposed, companion: Found
 ) -> Proposed:
     """The proposal with what the nodes say about a further unit. `others`: the other groups."""
@@ -342,32 +350,6 @@ async def _with_companion(
         problems=[*proposed.problems, *problems],
         warnings=[*proposed.warnings, *preflight.warnings(draft, answers)],
     )
-
-
-async def survey(
-    bus: Bus, found: Found, address: AddressResource | None, nodes: list[str]
-) -> preflight.Answers:
-    """What each node says of the service. Raises Unreachable."""
-    return await ask(bus, _proposal(found, address), nodes)
-
-
-def _proposal(found: Found, address: AddressResource | None) -> Proposal:
-    return Proposal(
-        service=found.service,
-        address=address,
-        ports=sorted({one.port for one in local_checks(found.listeners)})[:MOST],
-        paths=[*found.written, *found.read][:MOST],
-    )
-
-
-async def ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answers:
-    """What each node says of a proposal. Raises Unreachable."""
-    subject, request = subjects.admin("decider"), SurveyRequest(proposal=proposal, nodes=nodes)
-    try:
-        return (await bus.request(subject, request, SurveyReply, timeout=SURVEY_WITHIN)).nodes
-    except BusError as error:
-        cure = "check `holdfast status` for a leader of this version"
-        raise Unreachable(error.problem, place=error.place, cure=cure) from error
 
 
 def check_names(cluster: ClusterFile, new_group: str | None, nodes: list[str]) -> None:

@@ -14,11 +14,11 @@ from holdfast.bus.bus import BusError
 from holdfast.checks.names import endpoint
 from holdfast.config import ClusterFile
 from holdfast.config.model import LogChannel
-from holdfast.console import rehearsing
+from holdfast.console import rehearsing, verdict
 from holdfast.console.config.sending import send
-from holdfast.console.protect import preflight
+from holdfast.console.protect import preflight, reachability
 from holdfast.console.protect.draft import Draft, with_keys
-from holdfast.console.protect.proposal import survey
+from holdfast.console.protect.surveying import survey
 from holdfast.console.protect.takeover import Takeover
 from holdfast.errors import HoldfastError
 from holdfast.kinds.folders.task import printable
@@ -29,8 +29,13 @@ EVERY = "7d"
 TRY_WITHIN = 20.0
 
 
-async def conclude(takeover: Takeover, moved: Sequence[str], originals: str) -> None:
-    """Say only what the nodes confirm. `originals` names what is kept of the `moved` paths."""
+async def conclude(
+    takeover: Takeover, moved: Sequence[str], originals: str, jobs: Sequence[str] = ()
+) -> None:
+    """Say only what the nodes confirm. `originals` names what is kept of the `moved` paths.
+
+    `jobs` has a sentence for each timer and cron job that does not follow the group.
+    """
     console, draft, group = takeover.console, takeover.draft, takeover.group
     home, *others = draft.nodes
     answers = await survey(takeover.bus, draft.found, None, draft.nodes)
@@ -39,6 +44,7 @@ async def conclude(takeover: Takeover, moved: Sequence[str], originals: str) -> 
         console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
     if others:
         console.print(f"rehearsing a failover to {', '.join(others)}; Ctrl-C skips only that")
+    tried = await reachability.trial(takeover.bus, cluster, draft)
     rehearsed = await asyncio.gather(*(_rehearse(takeover, node) for node in others))
     failed = [one.node for one in rehearsed if one.result.outcome == "failed"]
     for differs in await _differences(takeover) if draft.data else ():
@@ -49,8 +55,13 @@ async def conclude(takeover: Takeover, moved: Sequence[str], originals: str) -> 
     untouched = not draft.data and preflight.home(draft.found, answers) == home
     headline = f"\n{draft.found.title} is protected" + " and was not restarted" * untouched
     headline += f", but a failover to {', '.join(failed)} may fail" * bool(failed)
-    console.print(headline, style="bold yellow" if failed else "bold green")
-    for line in summary(draft, cluster, moved, originals):
+    headline += ", but clients may not reach it" if tried.fails and not failed else ""
+    console.print(headline, style="bold yellow" if failed or tried.fails else "bold green")
+    for line in (
+        *tried.lines(moves=draft.address is not None),
+        *summary(draft, cluster, moved, originals),
+        *(f"! {job}" for job in jobs),
+    ):
         console.print(printable(line))
     for one in rehearsed:
         console.print(rehearsing.lines(one)[0])
@@ -62,33 +73,29 @@ async def conclude(takeover: Takeover, moved: Sequence[str], originals: str) -> 
         console.print(f"correct that, then: holdfast rehearse {group} --on {failed[0]}")
     elif others:
         console.print(f"to see it move: holdfast switchover {group}")
+    if not failed:
+        await verdict.mention(takeover.bus, cluster)
 
 
 def summary(
     draft: Draft, cluster: ClusterFile, moved: Sequence[str], originals: str
 ) -> Iterator[str]:
-    """Where clients connect, what has moved, what is checked, and who is told. Pure."""
-    listeners = [one for unit in draft.found.members for one in unit.listeners]
-    ports = ", ".join(map(str, sorted({one.port for one in listeners if one.loopback != one.host})))
-    if draft.address is not None:
-        yield f"clients connect to: {draft.address.address.partition('/')[0]}" + (
-            ports and f", port {ports}"
-        )
-    elif ports:
-        yield f"clients connect to: the node where it runs, port {ports}; no address moves with it"
+    """Yield what has moved, what is checked, and who is told. Pure."""
     kept = f"; {draft.nodes[0]} keeps {originals} until you remove that"
     yield f"moved: {', '.join(moved)}{kept}" if moved else "moved: no data"
-    for unit in draft.found.members:
+    if timers := [unit.title for unit in draft.found.members if unit.title.endswith(".timer")]:
+        yield f"timers that move with it: {', '.join(timers)}"
+    for unit in (unit for unit in draft.found.members if unit.title not in timers):
         asked = [
             f"{checks.kind(one)} on port {at[1]}"
             for one in draft.checks.get(unit.title, [])
             if (at := endpoint(one))
         ]
-        yield f"checked of {unit.title}: {', '.join(asked) or 'only that it runs'}"
+        yield f"checks of {unit.title}: {', '.join(asked) or 'only that it runs'}"
     channels = cluster.notifications.channels.items()
     told = ", ".join(name for name, one in channels if not isinstance(one, LogChannel))
     nobody = "nobody; add a channel under [notifications] with `holdfast config edit`"
-    yield f"told of a failure: {told or nobody}"
+    yield f"alerts go to: {told or nobody}"
 
 
 async def _rehearse(takeover: Takeover, node: str) -> rehearsing.Rehearsed:

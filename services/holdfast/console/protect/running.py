@@ -10,7 +10,7 @@ from holdfast.client.connection import Target
 from holdfast.client.terminal import Console
 from holdfast.console.frame.endings import Refusal, Unchanged, confirm
 from holdfast.console.progress import roughly
-from holdfast.console.protect import addition, plan_text, preflight
+from holdfast.console.protect import addition, joining, plan_text, preflight
 from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.data_move import DataMove
 from holdfast.console.protect.draft import Draft, Found
@@ -46,7 +46,7 @@ class Run:
         planned = await guests.propose(self.bus, self.now, found, options, switch)
         guests.show(self.console, planned)
         await self._confirm(planned.problems)
-        plan, takeover = planned.plan, self._takeover(planned.plan.draft, planned.base)
+        plan, takeover = planned.plan, self.takeover(planned.plan.draft, planned.base)
         move = GuestMove(takeover, plan, switch, self.timeout)
         if plan.stage == "protected":
             await move.redefine()
@@ -67,7 +67,7 @@ class Run:
         proposed = await propose(self.bus, self.now, found, options, observation)
         plan_text.show(self.console, self.console if self.dry_run else self.details, proposed)
         await self._confirm(proposed.problems)
-        draft, takeover = proposed.draft, self._takeover(proposed.draft, proposed.base)
+        draft, takeover = proposed.draft, self.takeover(proposed.draft, proposed.base)
         try:
             if draft.data and proposed.volume:
                 task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
@@ -84,7 +84,9 @@ class Run:
             if more and not await self._bring(takeover, more):
                 return 1
             moved = [*moved, *more]
-        await conclude(takeover, moved, f"{moved[0] if len(moved) == 1 else 'FOLDER'}{KEPT}")
+        await conclude(
+            takeover, moved, f"{moved[0] if len(moved) == 1 else 'FOLDER'}{KEPT}", proposed.jobs
+        )
         return 0
 
     async def _bring(self, takeover: Takeover, folders: list[str]) -> bool:
@@ -129,21 +131,31 @@ class Run:
         self, change: GroupChange, found: Found, paths: Sequence[str] | None, leave: Sequence[str]
     ) -> int:
         cluster, plan = (await change.in_use()).cluster(), addition.Addition()
-        if paths is not None and (not leave or paths):
-            wanted = [path for path in paths if path not in leave]
+        new = await joining.propose(change, cluster, found, leave, moves=paths is not None)
+        if paths is not None and (not leave or paths or new.data):
+            wanted = [path for path in (*paths, *new.data) if path not in leave]
             plan = await addition.propose(change, cluster, found, wanted)
         _, config = preflight.resource_of(cluster.groups[change.group], found.service)
         leave = [path for path in leave if path not in may_stay(config)]
+        for unit, _ in new.units:
+            self.console.print(f"  the group gets {unit.title}")
         for path, used in plan.used.items():
             self.console.print(printable(f"  the volume gets {path}: {spelled(used)}"))
         for path in leave:
             self.console.print(printable(f"  stays on each node: {path}"))
         if plan.used:
             self.console.print(f"estimated downtime: {roughly(plan.downtime)}", style="bold")
-        plan_text.refuse(self.console, plan.problems)
-        if not (plan.used or leave or plan.problems):
+        for warning in new.warnings:
+            self.console.print(printable(f"! {warning}"), style="yellow")
+        plan_text.refuse(self.console, problems := [*new.problems, *plan.problems])
+        if not (plan.used or leave or new.units or problems):
             raise Unchanged("nothing is changed")
-        await self._confirm(plan.problems, "Change its group?")
+        await self._confirm(problems, "Change its group?")
+        if new.units:
+            await joining.join(change, new, leave, self.timeout)
+            self.console.print(
+                f"{change.group} runs with {', '.join(u.title for u, _ in new.units)}"
+            )
         if leave:
             await addition.leave(change, found, leave)
         if plan.used:
@@ -154,7 +166,8 @@ class Run:
     async def _confirm(self, problems: list[str], question: str = "Protect it?") -> None:
         await confirm(question, yes=self.yes, dry_run=self.dry_run, refused=bool(problems))
 
-    def _takeover(self, draft: Draft, base: bytes) -> Takeover:
+    def takeover(self, draft: Draft, base: bytes) -> Takeover:
+        """Return the steps that give the cluster file `base` this group."""
         return Takeover(
             self.bus,
             self.where,

@@ -17,7 +17,7 @@ from holdfast.checks.names import endpoint
 from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.groups import stopped
-from holdfast.client.leader import POLL
+from holdfast.client.leader import POLL, read_status
 from holdfast.clock import monotonic
 from holdfast.console.protect import processes
 from holdfast.console.protect.changing import AGAIN, GroupChange
@@ -79,14 +79,22 @@ class Takeover(GroupChange):
     async def watch(self, timeout: float) -> None:
         """Start the group around the service, unless that is managed already."""
         if self._begun is None or any(map(unmanaged, self._begun.resources.values())):
+            await self.require_watchdog()
             try:
                 watched = self.draft.section(alone=True, managed=False)
                 await self.step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
                 await self.start(timeout)
                 await self._try_address()
             except (HoldfastError, asyncio.CancelledError):
-                await self._undo()
+                await self.undo()
                 raise
+
+    async def require_watchdog(self) -> None:
+        """Refuse at once if the node would refuse every start. Raises HoldfastError."""
+        for node in (await read_status(self.bus)).nodes:
+            if node.node == self.draft.nodes[0] and node.watchdog and node.watchdog.problem:
+                problem = f"its watchdog cannot be armed: {node.watchdog.problem}"
+                raise HoldfastError(problem, place=node.node, cure=f"correct that, and {AGAIN}")
 
     async def manage(self, number: int, timeout: float) -> None:
         """Let its node manage the service, as step `number`."""
@@ -136,7 +144,8 @@ class Takeover(GroupChange):
             await asyncio.sleep(POLL)
             ports = await asyncio.to_thread(processes.listeners, found.pids)
 
-    async def _undo(self) -> None:
+    async def undo(self) -> None:
+        """Stop and remove the group, which does not manage the service yet."""
         group = self.draft.group
         self.console.print(f"undoing it; {self.draft.found.title} is not touched", style="bold")
         try:

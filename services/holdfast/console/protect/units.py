@@ -4,6 +4,7 @@ from typing import Any
 
 from msgspec import UNSET
 
+from holdfast.clock import monotonic
 from holdfast.console.protect import containers, processes
 from holdfast.console.protect.draft import Found
 from holdfast.errors import HoldfastError
@@ -13,6 +14,8 @@ from holdfast.local import cgroup
 
 LONGEST_TIMEOUT = 600
 """Seconds, for units that would wait longer, or for ever."""
+COMES_BACK_WITHIN = 30.0
+"""Seconds for which a unit is awaited that starts, or that restarts itself."""
 BY_HAND = "write its group with `holdfast config edit`"
 
 
@@ -23,8 +26,11 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         raise HoldfastError("it is a part of Holdfast", place=name, cure="name a service of yours")
     if not booted() or any(wanted.faults()):
         return None
-    async with manager() as systemd:
-        unit = await systemd.unit(wanted.name)
+    async with manager(watch=wanted.name) as systemd:
+        unit, deadline = await systemd.unit(wanted.name), monotonic() + COMES_BACK_WITHIN
+        while unit.active == "activating" and monotonic() < deadline:
+            await systemd.changed(deadline - monotonic())
+            unit = await systemd.unit(wanted.name)
         if not unit.up:
             return None
         properties = await systemd.properties(wanted.name)
@@ -39,7 +45,7 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         return Found(
             title=name,
             name=name,
-            service=SystemdResource(unit=name),
+            service=SystemdResource(unit=name, stop_holds=True),
             running=[unit.invocation],
             listeners=[],
             written=[],
@@ -64,6 +70,7 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
             start_timeout=_seconds(properties["TimeoutStartUSec"]),
             stop_timeout=_seconds(properties["TimeoutStopUSec"]),
             triggers=sorted(triggers) or UNSET,
+            stop_holds=True,
         ),
         running=[unit.invocation],
         listeners=processes.listeners(pids),
@@ -75,6 +82,7 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         ],
         data_unknown=bool(runners) and not inner,
         pids=[*pids, *(one.state.pid for one in inner)],
+        cgroup=unit.cgroup,
         contained=bool(runners),
         restart_takes=1.0 + _start_took(properties),
     )

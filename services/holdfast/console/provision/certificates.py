@@ -19,13 +19,60 @@ from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 
-CA_DAYS = 3650
-LEAF_DAYS = 825
+CA_DAYS = LEAF_DAYS = 36_500
+"""A date is no reason to stop a cluster. Keys are revoked by the list of keys, not by expiry."""
+FORMER_DAYS = 825
+"""The term that earlier versions gave. Each renewal makes the authority last at least that long."""
+SHORTEST_DAYS = 90
+"""People are warned 60 days before the end."""
+TERM = "certificate_days"
+"""The file in the key folder by which a site limits the term of its certificates."""
 SKEW = timedelta(hours=1)
 """Hosts' clocks may differ; a certificate is valid a little before it was made."""
 
-Signer = tuple[x509.Certificate, ec.EllipticCurvePrivateKey, list[x509.Certificate]]
-"""The authority, and lost ones whose certificates are still in use."""
+Signer = tuple[x509.Certificate, ec.EllipticCurvePrivateKey, list[x509.Certificate], int]
+"""The authority, lost ones whose certificates are still in use, and the days that it signs for."""
+
+
+def days_of(out: Path) -> int:
+    """Return for how many days the key folder's certificates are issued. Raises HoldfastError."""
+    try:
+        return _checked_days(int((out / TERM).read_text("utf-8-sig")), str(out / TERM))
+    except FileNotFoundError:
+        return LEAF_DAYS
+    except (OSError, ValueError) as error:
+        cure = "delete it, or run `holdfast init --certificate-days DAYS`"
+        raise HoldfastError(f"cannot be read: {error}", place=str(out / TERM), cure=cure) from error
+
+
+def check_days(days: int | None) -> None:
+    """Refuse a value of `--certificate-days` that cannot be used. Raises HoldfastError."""
+    if days:
+        _checked_days(days, "--certificate-days")
+
+
+def keep_days(out: Path, days: int | None) -> None:
+    """Store the term of future certificates. 0 ends the limit, and None changes nothing."""
+    if days:
+        write(folder(out) / TERM, f"{days}\n".encode())
+    elif days is not None:
+        (out / TERM).unlink(missing_ok=True)
+
+
+def _checked_days(days: int, place: str) -> int:
+    if not SHORTEST_DAYS <= days <= LEAF_DAYS:
+        cure = f"give {SHORTEST_DAYS} to {LEAF_DAYS} days, or 0 for as long as the authority lasts"
+        raise HoldfastError(f"{days} days is no usable term", place=place, cure=cure)
+    return days
+
+
+def needless_end(out: Path) -> datetime | None:
+    """Return when the first certificate of an earlier version ends, unless a term was chosen."""
+    if (out / TERM).exists():
+        return None
+    files = out.glob("*/server.pem")
+    first = min((_certificates(file)[0].not_valid_after_utc for file in files), default=None)
+    return first if first and first < datetime.now(UTC) + timedelta(days=FORMER_DAYS) else None
 
 
 def issue_missing(
@@ -72,7 +119,7 @@ def issue_replacements(
     `authority`: a new one in `<new>/ca` signs them. Returns the certificates of the authorities
     that are to be trusted meanwhile. Raises HoldfastError.
     """
-    signer = _authority(new, []) if authority else _existing_authority(out)
+    signer = (*_authority(new, [])[:3], days_of(out)) if authority else _existing_authority(out)
     for place, described in places.items():
         hosts = [*_hosts(place, described, {}), *_names_in(out / place / "server.pem")]
         _sign(signer, new / place, "server", place, hosts)
@@ -110,12 +157,15 @@ def renew(
     people: Iterable[str],
     out: Path,
     names: Mapping[str, list[str]],
+    *,
+    everything: bool = False,
 ) -> list[Path]:
     """Sign every certificate anew, in place; returns those made. Raises HoldfastError.
 
     Keys and names stay, so old and new ones work side by side. The authority's own certificate is
     renewed with its old key when it would end before those that it signs, or was made by a clock
     that was ahead. A folder that was moved to its place is made again, with new keys.
+    `everything`: all holders are renewed, so an authority of an earlier version is extended too.
     """
     _known(places, names)
     refuse_during_rotation(out)
@@ -135,8 +185,10 @@ def renew(
         signer[0].not_valid_before_utc,
         signer[0].not_valid_after_utc,
     )
-    if begins > now or ends < now + timedelta(days=LEAF_DAYS):
-        signer = _certify(signer[1], certificate_file, signer[0].subject), signer[1], signer[2]
+    needed = min(signer[3], CA_DAYS // 2) if everything else FORMER_DAYS
+    if begins > now or ends < now + timedelta(days=max(needed, FORMER_DAYS)):
+        signer = _certify(signer[1], certificate_file, signer[0].subject), *signer[1:]
+        write(certificate_file, b"".join(map(_public, [signer[0], *signer[2]])), 0o644)
         made.append(certificate_file)
     for place, described in places.items():
         where = folder(out / place)
@@ -197,7 +249,7 @@ def _existing_authority(out: Path) -> Signer:
             cure="restore the `ca` folder on the machine where you run `holdfast init`",
         ) from error
     assert isinstance(private, ec.EllipticCurvePrivateKey)
-    return certificate, private, lost
+    return certificate, private, lost, days_of(out)
 
 
 def _new_name() -> x509.Name:
@@ -226,13 +278,13 @@ def _sign(signer: Signer, where: Path, kind: str, name: str, hosts: Iterable[str
     A server's is also a client's, as servers call each other.
     """
     certificate_file = where / f"{kind}.pem"
-    ca, ca_key, lost = signer
+    ca, ca_key, lost, days = signer
     key = _key(where / f"{kind}.key")
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     purposes = [ExtendedKeyUsageOID.CLIENT_AUTH]
     if hosts:
         purposes.insert(0, ExtendedKeyUsageOID.SERVER_AUTH)
-    ends = min(ca.not_valid_after_utc, datetime.now(UTC) + timedelta(days=LEAF_DAYS))
+    ends = min(ca.not_valid_after_utc, datetime.now(UTC) + timedelta(days=days))
     identifier = ca.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
     builder = (
         _builder(subject, ca.subject, key, ends)

@@ -55,7 +55,7 @@ def initialise(
     reconcile(out, fresh=fresh and seed_file(out, OPERATOR) in made)
     token = _route_token(out / ROUTE_TOKEN)
     if renew:
-        made += certificates.renew(places, PEOPLE, out, names or {})
+        made += certificates.renew(places, PEOPLE, out, names or {}, everything=True)
     elif tls:
         made += certificates.issue_missing(places, PEOPLE, out, names or {})
     for path in (out / place / ROUTE_TOKEN for place in places if (out / place).is_dir()):

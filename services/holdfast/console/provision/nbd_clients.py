@@ -73,7 +73,7 @@ def unnamed(cluster: ClusterFile) -> Iterator[str]:
                 f"the volume {name} has no `nbd_clients`: once its group has moved after the "
                 "upgrade, only its members may open it over TCP. Name the other clients before "
                 "that, or set `nbd_clients = []`: see `Clients on other machines` in "
-                "docs/volumes.md"
+                "`holdfast manual volumes`"
             )
 
 

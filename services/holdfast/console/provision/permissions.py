@@ -125,7 +125,12 @@ def _storage_replication(node: str) -> Grant:
             *_write(f"$KV.{subjects.VOLUMES_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{VOLUMES_STREAM}.>",
             f"$JS.API.STREAM.LEADER.STEPDOWN.{VOLUMES_STREAM}",
+            # It looks up the events that the records owe.
+            f"$JS.API.STREAM.INFO.{subjects.EVENT_STREAM}",
+            f"$JS.API.STREAM.MSG.GET.{subjects.EVENT_STREAM}",
+            *_consume(subjects.EVENT_STREAM),
         ],
+        denied=_durable_consumers(),
         subscribe=[
             subjects.command(node, "storage_replication"),
             subjects.storage_admin(node),
@@ -207,11 +212,7 @@ def _web(place: str) -> Grant:
             f"$JS.API.STREAM.INFO.{stream}",
             *_consume(stream),
         ],
-        denied=[
-            f"$JS.API.CONSUMER.{call}.{stream}.{consumer}{rest}"
-            for consumer in (subjects.NOTIFIER_CONSUMER, subjects.READER_CONSUMER)
-            for call, rest in (("CREATE", ""), ("CREATE", ".>"), ("MSG.NEXT", ""))
-        ],
+        denied=_durable_consumers(),
         subscribe=[subjects.admin(f"web-{place}")],
         asked_by=[*OPERATORS],
     )
@@ -263,6 +264,15 @@ def _consume(stream: str) -> list[str]:
         f"$JS.API.CONSUMER.INFO.{stream}.*",
         f"$JS.API.CONSUMER.MSG.NEXT.{stream}.*",
         *_with_domain("FC", f"{stream}.>"),
+    ]
+
+
+def _durable_consumers() -> list[str]:
+    """Return the calls of `_consume` that would change the notifier's or the readers' consumer."""
+    return [
+        f"$JS.API.CONSUMER.{call}.{subjects.EVENT_STREAM}.{consumer}{rest}"
+        for consumer in (subjects.NOTIFIER_CONSUMER, subjects.READER_CONSUMER)
+        for call, rest in (("CREATE", ""), ("CREATE", ".>"), ("MSG.NEXT", ""))
     ]
 
 

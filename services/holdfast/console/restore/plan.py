@@ -1,11 +1,11 @@
 """What a restore would do, and why it must not. Pure."""
 
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from holdfast.client.arguments import local_time
 from holdfast.client.volume_view import size
+from holdfast.codes import Code
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import group_meant, replicated, volumes_of
 from holdfast.errors import HoldfastError
@@ -13,8 +13,6 @@ from holdfast.local.volume_image.image import Manifest
 from holdfast.wire import GroupStatus, StatusReply
 from holdfast.wire.restores import RestoredVolume
 from holdfast.wire.volumes import VolumePulse
-
-_STOPPED_FOR_IT = re.compile(r"\(for a restore(?:; it ran on ([\w-]+))?\)")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,7 +50,7 @@ def stop_reason(group: GroupStatus) -> str:
 
 def stopped_for_a_restore(group: GroupStatus) -> bool:
     """Whether a restore has stopped the group, and nobody has started it since."""
-    return group.stopped_by_operator and bool(_STOPPED_FOR_IT.search(group.reason))
+    return group.stopped_by_operator and bool(Code.STOPPED_FOR_RESTORE.phrase.search(group.reason))
 
 
 def stays_stopped(group: GroupStatus) -> bool:
@@ -62,8 +60,8 @@ def stays_stopped(group: GroupStatus) -> bool:
 
 def ran_on(group: GroupStatus) -> str | None:
     """Where the group runs, or ran before a restore stopped it."""
-    found = _STOPPED_FOR_IT.search(group.reason)
-    return group.owner or (found[1] if found else None)
+    found = Code.STOPPED_FOR_RESTORE.phrase.search(group.reason)
+    return group.owner or (found["node"] if found else None)
 
 
 def restorable(cluster: ClusterFile, name: str) -> tuple[str, list[str]]:

@@ -4,7 +4,7 @@ import asyncio
 import json
 import os
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from uuid import uuid4
 
@@ -76,8 +76,10 @@ class Host:
         state: Path,
         secrets: Path,
         report: Callable[[str], None],
+        services: Sequence[str] = (),
     ) -> None:
-        self._cluster, self._place = cluster, place
+        """`services`: those to run beside the nats-server, if not the ones of `holdfast up`."""
+        self._cluster, self._place, self._services = cluster, place, services
         self._config, self._state, self._secrets = config, state, secrets
         self._report = report
         self._children = Children()
@@ -95,6 +97,11 @@ class Host:
         except HoldfastError as error:  # then only the services end in order
             self._report(str(error))
         self._stopping.set()
+
+    def reload_bus(self) -> None:
+        """Have the nats-server load its configuration again."""
+        if BUS in self._running:
+            self._running[BUS].send(signal.SIGHUP)
 
     async def run(self) -> None:
         """Start everything, keep it running until `stop`, then stop services and bus in order.
@@ -139,6 +146,7 @@ class Host:
             nats_server=find_nats_server(),
             bus_config=config,
             web=self._web is not None,
+            only=self._services,
         )
         self._write_boot()
         return wanted

@@ -2,6 +2,7 @@
 
 import signal
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -69,19 +70,31 @@ def describe_exit(code: int) -> str:
 
 
 def programs(
-    cluster: ClusterFile, place: str, *, nats_server: Path, bus_config: Path, web: bool = False
+    cluster: ClusterFile,
+    place: str,
+    *,
+    nats_server: Path,
+    bus_config: Path,
+    web: bool = False,
+    only: Sequence[str] = (),
 ) -> list[Program]:
-    """Every program of a place in order of start; services find the rest in their environment."""
+    """Every program of a place in order of start; services find the rest in their environment.
+
+    `only` names the services, if they are not those of a cluster on one machine.
+    """
     services = _NODE if place in cluster.nodes else _WITNESS
     if place == notifier_place(cluster):
         services = (*services, "notifier")
-    if web and place in serving(cluster.web, cluster.cluster.voters):
+    if web and place in serving(cluster.web, cluster.full_voters()):
         services = (*services, "web")
     # Exit code 2 of a Go program is a panic, which a restart may well cure.
     bus = Program(name=BUS, argv=[str(nats_server), "-c", str(bus_config)], is_service=False)
     return [
         bus,
-        *(Program(name=name, argv=[sys.executable, "-m", f"holdfast.{name}"]) for name in services),
+        *(
+            Program(name=name, argv=[sys.executable, "-m", f"holdfast.{name}"])
+            for name in only or services
+        ),
     ]
 
 

@@ -61,7 +61,10 @@ def unmatched(
     described: Element, volumes: Mapping[str, ReplicatedVolume], *, whole: bool
 ) -> Iterator[str]:
     """Why the guest might lose a disk with the volumes, as in a group written by hand. Pure."""
-    served, cure = volumes_of(described, volumes), "docs/uninstall.md has the steps by hand"
+    served, cure = (
+        volumes_of(described, volumes),
+        "`holdfast manual uninstall` has the steps by hand",
+    )
     for disk in described.iterfind("devices/disk") if volumes else ():
         target = next(one.get("dev") for one in disk.iterfind("target"))
         layers = [*disk.iterfind("source"), *disk.iterfind("backingStore//source")]

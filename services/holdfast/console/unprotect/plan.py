@@ -28,7 +28,7 @@ from holdfast.parsing.sizes import spelled
 from holdfast.wire import StatusReply
 
 Service = SystemdResource | ContainerResource | VmResource
-BY_HAND = "docs/uninstall.md has the steps by hand"
+BY_HAND = "`holdfast manual uninstall` has the steps by hand"
 RESTART_TAKES = 2.0
 """Estimated seconds for one service to stop and start."""
 

@@ -74,9 +74,7 @@ def _report_redundancy(step: Step) -> None:
     for node, reason in known.losses.items():
         if node not in alarms or commands[node] not in ("", known.commands.get(node)):
             text = f"the cluster could not survive its loss: {reason}"
-            alarms[node] = _redundancy_signal(
-                step, node, Health.DEGRADED, text[:1000], alarms.get(node)
-            )
+            alarms[node] = _redundancy_signal(step, node, Health.DEGRADED, text, alarms.get(node))
     for node in [node for node in alarms if node not in known.losses]:
         _redundancy_signal(
             step, node, Health.OK, "the cluster could survive its loss", alarms.pop(node)

@@ -7,6 +7,7 @@ group keeps its last refusal after the cause is gone.
 
 import msgspec
 
+from holdfast.config.capacity import DISTANT
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.nodes import boots, proofs, watchdog
 from holdfast.failover_decider.core.nodes.silence import booting, may_be_booting, silent_past_ttl
@@ -31,10 +32,10 @@ from holdfast.failover_decider.core.rules.volumes import volume_unserved
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
+from holdfast.prose import shortened
 from holdfast.rules import OPERATOR_RULES, Rule
 from holdfast.wire.volumes import RestorePulse, restore_of
 
-MAX_REASON = 1000
 FIRST_START_WITHIN = 60.0
 """Seconds that a new group may wait for its nodes, its volumes and the groups that it requires."""
 JOINS_WITHIN = 20.0
@@ -59,6 +60,7 @@ class Cure(msgspec.Struct, frozen=True):
 
     lead: str
     command: str
+    accepts_loss: bool = False
 
 
 _RECORDS = Cure("afterwards check with", "holdfast status")
@@ -71,11 +73,10 @@ def command(cure: Cure | None) -> str:
 
 
 def explained(reason: str, cure: Cure | None) -> str:
-    """The reason, ending with the cure unless it names the command already."""
-    if cure is None or f"`{cure.command}`" in reason[:MAX_REASON]:
-        return reason[:MAX_REASON]
-    ending = f"{cure.lead} `{cure.command}`"
-    return "; ".join(filter(None, [reason[: MAX_REASON - len(ending) - 2], ending]))
+    """Return the shortened reason, which ends with the cure unless it names the command already."""
+    if cure is None or f"`{cure.command}`" in shortened(reason):
+        return shortened(reason)
+    return shortened("; ".join(filter(None, [reason, f"{cure.lead} `{cure.command}`"])))
 
 
 def refuses(view: GroupView) -> bool:
@@ -164,6 +165,19 @@ def of_loss(state: State, node: str, now: float) -> Cure | None:
     return None
 
 
+def way_back(state: State, node: str, now: float) -> Cure | None:
+    """Return the switchover that brings a group home from a distant host. It is not urgent."""
+    if not state.cluster.nodes[node].distant:
+        return None
+    for view in state.groups.values():
+        if view.record.owner == node and view.record.phase == Phase.ACTIVE:
+            for name in state.cluster.groups[view.group].nodes:
+                if not state.cluster.nodes[name].distant and alive(state, state.nodes[name], now):
+                    lead = "when the main site is ready, bring it back with"
+                    return Cure(lead, f"holdfast switchover {view.group} --to {name}")
+    return None
+
+
 def _clear(scope: Scope, name: str) -> Cure:
     return Cure("fix the cause, then run", f"holdfast {scope} clear {name}")
 
@@ -224,7 +238,7 @@ def _owner_silent(
             return None
         # A loss can be accepted only when the owner is off.
         cure = _nowhere(state, view.group, now)
-        return allow if command(cure).endswith("--accept-loss") else cure
+        return allow if cure is not None and cure.accepts_loss else cure
     if watchdog.armed(state, owner) and not suspicion.recovery_only:
         return None  # the watchdog's proof follows
     if view.record.phase == Phase.ACTIVE and maintenance.over(state, view):
@@ -241,6 +255,11 @@ def _at_owner(state: State, view: GroupView, owner: NodeView, rule: str, now: fl
     if rule == Rule.REPORT_ONLY and isinstance(volume_unserved(state, view, now), Refusal):
         return Cure("to move it, run", f"holdfast switchover {view.group}")
     report = owner.report(view.group)
+    if report is not None and report.unserved and rule == Rule.REPORT_ONLY:
+        return Cure("to move it, run", f"holdfast switchover {view.group}")
+    if report is not None and report.unserved:
+        lead = "it serves again by itself once an instance works; to see each node's, run"
+        return Cure(lead, f"holdfast try {view.group}")
     if report is None or report.state not in ("stopped", "failed", "unknown"):
         return None
     return _down(state, view, now)
@@ -313,7 +332,7 @@ def _nowhere(state: State, group: str, now: float) -> Cure | None:
     if awaited := sites.awaited(state, group):
         return Cure(f"if nobody has rescued it on {awaited}, run", f"holdfast start {group}")
     for node in living:
-        if why_not(state, group, node.node, now) == sites.DISTANT:
+        if why_not(state, group, node.node, now) == DISTANT:
             start = f"holdfast start {group} --on {node.node}"
             return Cure("to run it at the other site, run", start)
         mark = marked(state, "maintenance", Scope.NODE, node.node)
@@ -324,11 +343,13 @@ def _nowhere(state: State, group: str, now: float) -> Cure | None:
     volumes = [name for name, _ in copies.volumes(state, group)]
     known = all(node.copy(name) for node in living for name in volumes)
     for node in living if known else ():
-        if why_not(state, group, node.node, now).endswith(copies.NEEDS_ACCEPTANCE):
+        why = why_not(state, group, node.node, now)
+        if copies.lacks_writes(state, group, node) and why == copies.forbid(state, group, node):
             return Cure(
                 "bring back a node whose copy is in sync; or, to lose the writes that the copy on "
                 f"{node.node} lacks, run",
                 f"holdfast start {group} --on {node.node} --accept-loss",
+                accepts_loss=True,
             )
     return _no_node(group)
 

@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.messages import (
     Configured,
     DevicesChecked,
     DevicesDistrusted,
+    DevicesTimed,
     Effect,
     FenceAsked,
     FenceDone,
@@ -149,6 +150,8 @@ def _take_in(step: Step, happened: Input) -> None:
             scheduled.on_wall_time(step, seconds)
         case Configured():
             configuration.on_configured(step, happened)
+        case DevicesTimed():
+            configuration.on_devices_timed(step, happened)
         case Recording(possible, unlogged):
             leadership.on_recording(step, possible, unlogged)
         case RescuesChecked(lasts):

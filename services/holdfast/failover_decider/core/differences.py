@@ -7,14 +7,17 @@ plan of `protect` could not warn, since only their use has shown them.
 """
 
 import hashlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
+from holdfast.local.compared import is_setting
 from holdfast.wire.comparisons import (
     ELEMENT,
     LINK,
+    LONGEST_PATH,
     MOST_ACCEPTED,
+    MOST_FILES,
     MOST_READ,
     PACKAGE,
     READ,
@@ -31,30 +34,53 @@ class Difference(NamedTuple):
     phrase: str
     digest: str
     may_be_normal: bool
+    name: str
+    apart: str = ""
+    """If both nodes have the setting, a mark that outlasts edits. It is accepted with `digest`."""
+
+    @property
+    def file(self) -> str:
+        """The path, if the setting is a file."""
+        path = self.name.removeprefix(READ)
+        return path if path.startswith("/") and len(path) <= LONGEST_PATH else ""
+
+
+class Standby(NamedTuple):
+    """How a standby differs from the owner."""
+
+    differs: str | None
+    """A sentence; empty if nothing differs but what is accepted. None if that is not known."""
+    files: Sequence[str] = ()
+    """The files that differ, and that a copy would make equal."""
+    own_files: Sequence[str] = ()
+    """The files that differ, and of which the nodes were accepted to have their own versions."""
+    kept_files: Sequence[str] = ()
+    """The files whose difference is still the accepted one."""
 
 
 def accepted(nodes: Mapping[str, Described], *, everything: bool) -> list[str]:
     """What the nodes are to keep as accepted. `everything`: an operator accepts what differs."""
     before = dict.fromkeys(one for node in sorted(nodes) for one in nodes[node].accepted)
-    present = []
+    present, marks = [], list[str]()
     for first, second in combinations(sorted(nodes), 2):
         for resource in _shared(nodes, first, second):
             compared = _digest(resource, first, second)
             is_new = compared not in before
             present.append(compared)
-            present += [
-                one.digest
-                for one in _between(nodes, resource, first, second)
-                if everything or one.digest in before or (is_new and one.may_be_normal)
-            ]
-    return list(dict.fromkeys([*present, *before]))[:MOST_ACCEPTED]
+            for found in _between(nodes, resource, first, second):
+                if everything or found.digest in before or (is_new and found.may_be_normal):
+                    present.append(found.digest)
+                    marks += [found.apart] if found.file and found.apart else []
+            marks += _equal_again(nodes, resource, first, second, before)
+    return list(dict.fromkeys([*present, *marks, *before]))[:MOST_ACCEPTED]
 
 
 def read(nodes: Mapping[str, Described]) -> list[str]:
     """The further configuration that all nodes are to describe; none if one is too old for that."""
     if any(one.read is None for one in nodes.values()):
         return []
-    return sorted({path for one in nodes.values() for path in one.read or ()})[:MOST_READ]
+    paths = {path for one in nodes.values() for path in one.read or ()}
+    return sorted(paths, key=lambda path: (not is_setting(path), path))[:MOST_READ]
 
 
 def of_standby(
@@ -72,6 +98,54 @@ def of_standby(
     return f"{standby} differs from {owner} in {named}" + (f" and {more} more" if more > 0 else "")
 
 
+def with_files(
+    nodes: Mapping[str, Described], owner: str, standby: str, silent: list[str]
+) -> Standby:
+    """Return the sentence of `of_standby`, together with the files that it is about."""
+    if (differs := of_standby(nodes, owner, standby, silent)) is None:
+        return Standby(None)
+    own, files = _own_files(nodes, silent), dict[str, None]()
+    for resource in _shared(nodes, owner, standby):
+        found = _between(nodes, resource, *sorted([owner, standby]))
+        files |= {one.file: None for one in found if one.file and one.digest not in silent}
+    return Standby(
+        differs,
+        files=[path for path in files if path not in own][:MOST_FILES],
+        own_files=[path for path in files if path in own][:MOST_FILES],
+        kept_files=sorted(own - files.keys())[:MOST_FILES],
+    )
+
+
+def _own_files(nodes: Mapping[str, Described], silent: Collection[str]) -> set[str]:
+    """Return the files in which any two nodes were accepted to differ, and still do."""
+    return {
+        found.file
+        for first, second in combinations(sorted(nodes), 2)
+        for resource in _shared(nodes, first, second)
+        for found in _between(nodes, resource, first, second)
+        if found.file and found.apart
+        if found.digest in silent or (found.apart in silent and _joined(found.apart) not in silent)
+    }
+
+
+def _equal_again(
+    nodes: Mapping[str, Described], resource: str, first: str, second: str, before: Collection[str]
+) -> Iterator[str]:
+    """Yield a mark for each file that the two nodes once had their own of, and now have alike."""
+    ours, theirs = (nodes[node].resources[resource].named for node in (first, second))
+    for name, setting in ours.items():
+        if theirs.get(name) == setting and (apart := _apart(name, first, second)) in before:
+            yield _joined(apart)
+
+
+def _apart(name: str, first: str, second: str) -> str:
+    return _digest(name, first, second, "apart")
+
+
+def _joined(apart: str) -> str:
+    return _digest(apart, "joined")
+
+
 def _shared(nodes: Mapping[str, Described], first: str, second: str) -> list[str]:
     return [name for name in nodes[first].resources if name in nodes[second].resources]
 
@@ -83,16 +157,19 @@ def _between(
     for name in sorted({*ours.named, *theirs.named}):
         one, other = ours.named.get(name), theirs.named.get(name)
         if one is None or other is None:
-            if (ours if one is None else theirs).complete:
+            has, lacks = (theirs, ours) if one is None else (ours, theirs)
+            too_old = name.startswith(READ) and has.anywhere and not lacks.anywhere
+            if lacks.complete and not too_old:
                 lacking = first if one is None else second
                 digest = _digest(name, first, second, lacking)
                 phrase = f"{name} (missing on {lacking})"
-                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT, READ)))
+                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT, READ)), name)
         elif one.value != other.value:
             digest = _digest(name, first, second, _distance(one, other))
             versions = f" ({one.value} on {first}, {other.value} on {second})"
             phrase = name + versions if name.startswith(PACKAGE) else name
-            yield Difference(phrase, digest, not name.startswith((PACKAGE, LINK, ELEMENT, READ)))
+            normal = not name.startswith((PACKAGE, LINK, ELEMENT, READ))
+            yield Difference(phrase, digest, normal, name, _apart(name, first, second))
 
 
 def _distance(one: Setting, other: Setting) -> object:

@@ -133,6 +133,13 @@ class RescuesChecked(msgspec.Struct, frozen=True):
     lasts: float
 
 
+class DevicesTimed(msgspec.Struct, frozen=True):
+    """The agents of a node's fence devices need these seconds for one run, in the file's order."""
+
+    node: str
+    seconds: tuple[float, ...]
+
+
 class Configured(msgspec.Struct, frozen=True):
     """The cluster has a new configuration, of which only what is live counts. `records`: what the
     bucket holds of groups that are new in it."""
@@ -261,6 +268,7 @@ Input = (
     | DevicesChecked
     | DevicesDistrusted
     | RescuesChecked
+    | DevicesTimed
     | OrderAnswered
     | LeadAsked
     | PreflightDone

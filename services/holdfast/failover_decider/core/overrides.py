@@ -280,8 +280,7 @@ def suspend_recovery(step: Step) -> None:
         for mark in view.stored.marks
         if mark.kind == "maintenance" and mark.scope == Scope.GROUP
     ]
-    work = _announced_work(step)
-    announced = bool(groups) or work > 0
+    announced = bool(groups) or _announced_work(step) > 0
     needed = any(_has_long_lease(state, node) or _frees(node) for node in state.nodes.values())
     if step.now < view.announce_at and announced == view.announced:
         return
@@ -296,24 +295,28 @@ def suspend_recovery(step: Step) -> None:
             # On the receiver's clock, and early if anything, as the expiry of an order.
             there = node.clock + (step.now - node.heard)
             mine = [g for g in groups if g in state.cluster.groups]
+            lasts = _announced_work(step, node.node)
             suspend = Suspend(
                 node=node.node,
                 boot=node.boot,
                 groups=mine,
                 not_after=there + LASTS,
-                work_until=there + work if work else over,
+                work_until=there + lasts if lasts else over,
                 off=node.off,
             )
             step.do(SuspendRecovery(suspend))
 
 
-def _announced_work(step: Step) -> float:
-    """Seconds for which work on the network is announced still."""
+def _announced_work(step: Step, node: str = "") -> float:
+    """The seconds of announced work for which the lease of this node, or of any, is to last.
+
+    A host at a main site that is switched off gets no long lease, which its next boot would have
+    to wait out.
+    """
     view = step.state.overrides
-    return max(
-        (left(view, mark, step.now) or 0.0 for mark in view.stored.marks if mark.network),
-        default=0.0,
-    )
+    marks = (mark for mark in view.stored.marks if mark.network)
+    ours = (mark for mark in marks if not (node and mark.hosts) or node in mark.hosts)
+    return max((left(view, mark, step.now) or 0.0 for mark in ours), default=0.0)
 
 
 def _has_long_lease(state: State, node: NodeView) -> bool:

@@ -75,7 +75,7 @@ def on_tick(step: Step) -> None:
             continue
         if any(_good(step, other) for other in step.state.nodes.values() if other is not view):
             text = ", ".join(dict.fromkeys(f.what for f in recent))
-            reason = f"{len(recent)} failures within {policy.failures_window:.0f} s: {text}"[:1000]
+            reason = f"{len(recent)} failures within {policy.failures_window:.0f} s: {text}"
             signal = _signal(step, view, reason)
             _quarantine(step, Scope.NODE, view.node, reason, signal, policy.quarantine)
 

@@ -17,7 +17,7 @@ from holdfast.failover_decider.core import messages
 from holdfast.failover_decider.core.messages import Effect, Emit, Input
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.lease import VoterState
-from holdfast.wire import MAX_SNAPSHOT_BYTES, GroupReport, RecoveryPulse, Refused, SnapshotReply
+from holdfast.wire import MAX_SNAPSHOT_BYTES, RecoveryPulse, Refused, SnapshotReply
 from holdfast.wire.volumes import VolumePulse
 
 MAX_UNPACKED = 16 * 1024 * 1024
@@ -59,6 +59,7 @@ INPUTS: dict[str, type[Any]] = {
     "FenceDone": messages.FenceDone,
     "DevicesChecked": messages.DevicesChecked,
     "DevicesDistrusted": messages.DevicesDistrusted,
+    "DevicesTimed": messages.DevicesTimed,
     "RescuesChecked": messages.RescuesChecked,
     "OrderAnswered": messages.OrderAnswered,
     "LeadAsked": messages.LeadAsked,
@@ -84,13 +85,10 @@ _STORED_NAMES = {kind: name for name, kind in (INPUTS | EFFECTS).items()}
 _decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in INPUTS.items()}
 _state_decoder = msgspec.msgpack.Decoder(State)
 _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
-_COPY_DEFAULTS, _REPORT_DEFAULTS = (
-    {
-        field.name: field.default_factory() if callable(field.default_factory) else field.default
-        for field in msgspec.structs.fields(kind)
-    }
-    for kind in (VolumePulse, GroupReport)
-)
+_COPY_DEFAULTS = {
+    field.name: field.default_factory() if callable(field.default_factory) else field.default
+    for field in msgspec.structs.fields(VolumePulse)
+}
 _encoder = msgspec.msgpack.Encoder()
 # Sets have no order of their own: without this, equal effects could be different bytes.
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
@@ -139,6 +137,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
             node,
             volumes=[_without_defaults(c) for c in node.volumes],
             recovery=node.recovery and _without_differences(node.recovery),
+            signals={by: tuple(map(_without_code, found)) for by, found in node.signals.items()},
         )
         for name, node in snapshot.state.nodes.items()
     }
@@ -147,9 +146,12 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
         without_secrets(snapshot.state),
         nodes=nodes,
         groups={name: _without_holders(one) for name, one in snapshot.state.groups.items()},
+        notice_probes=msgspec.UNSET,
+        notice_codes=msgspec.UNSET,
         books_fence_wait=msgspec.UNSET,
         rules_of_0_5=msgspec.UNSET,
         rules_of_0_9=msgspec.UNSET,
+        rules_of_1_1=msgspec.UNSET,
         overrides=msgspec.structs.replace(
             standing,
             stored=_without_event(standing.stored),
@@ -172,9 +174,13 @@ def _without_event(value: msgspec.Struct) -> msgspec.Struct:
     return msgspec.structs.replace(value, event=msgspec.UNSET)
 
 
+def _without_code(signal: msgspec.Struct) -> msgspec.Struct:
+    return msgspec.structs.replace(signal, code=msgspec.UNSET)
+
+
 def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
     """No prediction depends on them, or on a withheld restart."""
-    unset = {"differs": msgspec.UNSET, "withheld": msgspec.UNSET}
+    unset = {"differs": msgspec.UNSET, "withheld": msgspec.UNSET, "code": msgspec.UNSET}
     groups = [msgspec.structs.replace(one, **unset) for one in pulse.groups]
     return msgspec.structs.replace(pulse, groups=groups)
 
@@ -190,7 +196,9 @@ def decode_snapshot(raw: bytes) -> Snapshot:
     """What `encode_snapshot` wrote. Raises UnknownShape."""
     snapshot = _decode(raw, _snapshot_decoder, "snapshot")
     assert isinstance(snapshot, Snapshot)
-    state = msgspec.structs.replace(snapshot.state, books_fence_wait=True, rules_of_0_5=True)
+    state = msgspec.structs.replace(
+        snapshot.state, books_fence_wait=True, rules_of_0_5=True, rules_of_1_1=True
+    )
     return msgspec.structs.replace(snapshot, state=state)
 
 
@@ -244,10 +252,9 @@ def _named(effect: Effect) -> list[Any]:
 def _decode(raw: bytes, decoder: msgspec.msgpack.Decoder[Any], what: str) -> Any:
     try:
         decoded = decoder.decode(raw)
-        again = _encoder.encode(decoded)
-        if again == raw:
+        if _encoder.encode(decoded) == raw:
             return decoded
-        lost = _lost(msgspec.msgpack.decode(raw), msgspec.msgpack.decode(again), what)
+        lost = _lost(msgspec.msgpack.decode(raw), decoded, what)
     except (msgspec.DecodeError, RecursionError) as error:
         raise _unknown(what, str(error)) from error
     if lost:
@@ -256,16 +263,19 @@ def _decode(raw: bytes, decoder: msgspec.msgpack.Decoder[Any], what: str) -> Any
 
 
 def _lost(written: Any, understood: Any, where: str) -> str:
-    """The first part of what was written that was not understood; fields added since are fine."""
+    """Return the first part of what was written that the decoded value has no field for."""
+    if isinstance(understood, msgspec.Struct) and isinstance(written, dict):
+        values = msgspec.structs.astuple(understood)
+        tag = understood.__struct_config__.tag_field
+        understood = dict(zip(understood.__struct_encode_fields__, values, strict=True))
+        understood |= {tag: None} if tag else {}
     if isinstance(written, dict) and isinstance(understood, dict):
-        if where.endswith((".groups", ".report")):  # up to 0.7.0, a report has all its defaults
-            understood = _REPORT_DEFAULTS | understood
         for key, value in written.items():
             if key not in understood:
                 return f"{where}.{key}"
             if lost := _lost(value, understood[key], f"{where}.{key}"):
                 return lost
-    elif isinstance(written, list) and isinstance(understood, list):
+    elif isinstance(written, list) and isinstance(understood, list | tuple):
         if len(written) != len(understood):
             return where
         for one, other in zip(written, understood, strict=True):

@@ -112,5 +112,5 @@ def inputs_signal(place: str, problem: str) -> HealthSignal:
         probe=ProbeName.INPUTS,
         state=Health.DEGRADED if failing else Health.OK,
         previous=Health.OK if failing else Health.DEGRADED,
-        reason=f"inputs are not recorded: {problem}"[:1000] if failing else "recorded again",
+        reason=f"inputs are not recorded: {problem}" if failing else "recorded again",
     )

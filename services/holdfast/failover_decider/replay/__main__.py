@@ -1,6 +1,6 @@
 """Replays the journals under a folder, or one file, and prints a report as JSON.
 
-Exit codes: 0 the same effects; 1 a difference; 2 something could not be read.
+Exit codes: 0 the same decisions; 1 a difference; 2 something could not be read.
 """
 
 import argparse

@@ -9,9 +9,8 @@ from collections.abc import Iterable
 import msgspec
 
 from holdfast.events import Envelope
+from holdfast.failover_decider.replay.gist import DECISIONS
 from holdfast.failover_decider.replay.run import Emitted, canonical_json
-
-DECISIONS = ("decision_made", "decision_refused")
 
 
 class Comparison(msgspec.Struct, frozen=True, kw_only=True):

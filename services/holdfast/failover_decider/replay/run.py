@@ -20,6 +20,7 @@ from holdfast.failover_decider.inputs.codec import (
     encode_effects,
 )
 from holdfast.failover_decider.inputs.journal import Entry, Segment
+from holdfast.failover_decider.replay import gist
 
 LOST = "what it continues is missing: the segment before, or the end of that"
 
@@ -57,6 +58,8 @@ class SegmentReport(msgspec.Struct, frozen=True, kw_only=True):
     continues: bool
     differences: int
     first: Difference | None
+    reworded: int = 0
+    """Steps that decide as they did, but with other sentences, durations, retries or events."""
     problem: str = ""
     """Why no more of it, or nothing just before it, could be replayed."""
 
@@ -96,7 +99,7 @@ class Replay:
 
     @property
     def same(self) -> bool:
-        """Whether everything that was replayed led to the same effects."""
+        """Return whether everything that was replayed led to the same decisions."""
         return not any(segment.differences for segment in self.segments)
 
     @property
@@ -110,7 +113,7 @@ class _Run:
 
     def __init__(self, segment: Segment) -> None:
         self._segment = segment
-        self._steps = self._made = self._refused = self._differences = 0
+        self._steps = self._made = self._refused = self._differences = self._reworded = 0
         self._first: Difference | None = None
         self.problem = ""
         self._since = self._until = 0.0
@@ -124,7 +127,7 @@ class _Run:
         try:
             state = decode_state(self._segment.head.state)
             if before is not None and before != state:
-                self._differ(self._state_difference(before, state))
+                self._compare_states(before, state)
             for entry in self._segment.entries():
                 state = self._step(state, entry)
         except UnknownShape as error:
@@ -154,6 +157,7 @@ class _Run:
             continues=head.continues,
             differences=self._differences,
             first=self._first,
+            reworded=self._reworded,
             problem=self.problem,
         )
 
@@ -172,15 +176,20 @@ class _Run:
             return next(ids, f"beyond the recorded ids: {minted}")
 
         try:
-            state, effects = decide(state, happened, entry.now, mint)
+            after, effects = decide(state, happened, entry.now, mint)
         except Exception as error:
             # Whatever a changed core raises where the recorded one decided is a difference.
             raised = f"{type(error).__name__}: {error}"
             raise _Failed(self._difference(entry, [f"it fails: {raised}"])) from error
         now = encode_effects(effects)
-        if now != entry.effects and not same(decode_effects(entry.effects), decode_effects(now)):
-            self._differ(self._difference(entry, describe(now)))
-        return state
+        if now != entry.effects:
+            refusing = {name: view.refused[0] for name, view in state.groups.items()}
+            then = gist.of_effects(decode_effects(entry.effects), refusing)
+            if then == gist.of_effects(decode_effects(now), refusing):
+                self._reworded += 1
+            else:
+                self._differ(self._difference(entry, describe(now)))
+        return after
 
     def _count(self, effects: bytes) -> None:
         for effect in decode_effects(effects):
@@ -204,15 +213,13 @@ class _Run:
             replayed=now,
         )
 
-    def _state_difference(self, ours: State, theirs: State) -> Difference:
-        names = [n for n in ours.__struct_fields__ if getattr(ours, n) != getattr(theirs, n)]
-        return Difference(
-            step=0,
-            now=0.0,
-            input=["the segment before"],
-            then=[f"{name} = {getattr(theirs, name)}"[:500] for name in names],
-            replayed=[f"{name} = {getattr(ours, name)}"[:500] for name in names],
-        )
+    def _compare_states(self, replayed: State, recorded: State) -> None:
+        then, now = gist.of_state(recorded), gist.of_state(replayed)
+        if then == now:
+            self._reworded += 1
+        else:
+            given = ["the segment before"]
+            self._differ(Difference(step=0, now=0.0, input=given, then=then, replayed=now))
 
 
 class _Failed(Exception):
@@ -220,18 +227,6 @@ class _Failed(Exception):
 
     def __init__(self, difference: Difference) -> None:
         self.difference = difference
-
-
-def same(recorded: Any, replayed: Any) -> bool:
-    """Whether two decoded values are equal, apart from empty fields that were added since."""
-    if isinstance(recorded, dict) and isinstance(replayed, dict):
-        added = [replayed[key] for key in replayed.keys() - recorded.keys()]
-        return all(one is False or one in (None, "", [], {}) for one in added) and all(
-            key in replayed and same(value, replayed[key]) for key, value in recorded.items()
-        )
-    if isinstance(recorded, list) and isinstance(replayed, list):
-        return len(recorded) == len(replayed) and all(map(same, recorded, replayed))
-    return bool(recorded == replayed)
 
 
 def canonical_json(data: Any) -> bytes:

@@ -22,8 +22,10 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.requests import Gate
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, service_entity
+from holdfast.failover_decider.core.differences import Standby
 from holdfast.failover_decider.core.messages import (
     FenceAsked,
     GroupAsked,
@@ -35,6 +37,7 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
+from holdfast.failover_decider.shell.bundles import Bundles
 from holdfast.failover_decider.shell.comparisons import Comparisons
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.rehearsals import offer_turns
@@ -157,8 +160,18 @@ async def try_group(
         _tried(state(), request.group, name, preflight_reply or UNANSWERED)
         for name, preflight_reply in found
     ]
-    tried = [replace(one, differs=differs.get(one.node, "")) for one in tried]
-    return TryReply(group=request.group, nodes=tried)
+    compared = [_with_differences(one, differs.get(one.node, Standby(""))) for one in tried]
+    return TryReply(group=request.group, nodes=compared)
+
+
+def _with_differences(tried: Tried, found: Standby) -> Tried:
+    return replace(
+        tried,
+        differs=found.differs,
+        files=[*found.files],
+        own_files=[*found.own_files],
+        kept_files=[*found.kept_files],
+    )
 
 
 async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> PreflightReply | None:
@@ -172,14 +185,17 @@ async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> Pref
 def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply) -> Tried:
     record = state.groups[group].record
     runs = record.owner == node and record.phase == Phase.ACTIVE
+    unserved = preflight_reply.report.unserved if preflight_reply.report else ""
     unable = (
-        preflight_reply.unable
+        preflight_reply.unable or unserved
         if runs
         else why_not(state, group, node, clock.monotonic(), asked=True)
     )
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
+        if report.instance and report.instance.problem and not unable:
+            obstacles.append(report.instance.problem)
     not_live = SILENT if preflight_reply is UNANSWERED else preflight_reply.not_live or ""
     return Tried(
         node=node,
@@ -216,7 +232,7 @@ async def _unusable(old: ClusterFile, new: ClusterFile, place: str) -> list[str]
     changed = {
         name: node
         for name, node in new.nodes.items()
-        if name not in old.nodes or node.fence != old.nodes[name].fence
+        if name not in old.nodes or not same(node.fence, old.nodes[name].fence)
     }
     if changed and place in new.cluster.all_voters():
         checked = await check_devices(replace(new, nodes=changed))
@@ -255,6 +271,7 @@ class Admin:
         self._rt, self._voter = runtime, voter
         self._state, self._feed, self._answers = state, feed, answers
         self._run_preflight, self._configurations = preflight, configurations
+        self._bundles = Bundles(runtime)
         self._numbers = itertools.count(1)
         self._comparisons = Comparisons(runtime.bus, state)
 
@@ -279,7 +296,7 @@ class Admin:
                 now = clock.monotonic()
                 return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
             case PlaceRequest():
-                return await answer_place(self._rt, request)
+                return await self._bundles.answer(request, await answer_place(self._rt, request))
             case StatusRequest(observations_of=str(node)):
                 return await observations(self._rt.bus, node)
             case StatusRequest(standbys=True):

@@ -12,13 +12,14 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.bus import readers, reserved
+from holdfast.bus import readers, replicas, reserved
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.bus.members import leave_to_voters
 from holdfast.bus.streams import BucketsLost, bucket_times, ensure_streams
 from holdfast.failover_decider.shell import voter_store
 from holdfast.failover_decider.shell.voter_store import VoterStoreError
 from holdfast.lease import majority
+from holdfast.rescue.mark import never_joined
 from holdfast.service import Runtime
 from holdfast.wire import Terms
 
@@ -55,7 +56,11 @@ class BucketMemory:
 
 
 class Buckets:
-    """`others` asks the other deciders for what they remember; of `voters` in all."""
+    """The buckets of a cluster with that many `voters`.
+
+    `others` asks the other deciders what they remember. `joined` counts the voters that can keep a
+    replica, if those are not all.
+    """
 
     def __init__(
         self,
@@ -64,15 +69,16 @@ class Buckets:
         others: AskOthers,
         voters: int,
         reserve: Callable[[], bool] = lambda: False,
+        joined: Callable[[], int] | None = None,
     ) -> None:
-        self._reserve = reserve
+        self._reserve, self._joined = reserve, joined or (lambda: voters)
         self._bus, self._memory, self._others, self._voters = bus, memory, others, voters
 
     async def ensure(self) -> None:
         """Make what is not there yet, as whoever leads. Raises BucketsLost, BusError,
         VoterStoreError."""
         known = await self._known()
-        made = await ensure_streams(self._bus, self._voters, known=known, reserve=self._reserve())
+        made = await ensure_streams(self._bus, self._joined(), known=known, reserve=self._reserve())
         self._memory.store(made)
 
     async def remember(self) -> None:
@@ -103,6 +109,11 @@ class Buckets:
         return known
 
 
+def joined_voters(runtime: Runtime) -> int:
+    """How many voters can keep a replica. After a rebuild, some may still lack a machine."""
+    return len({*runtime.cluster.cluster.voters} - {*never_joined(runtime.secrets)})
+
+
 async def reserve_when_due(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
     """Reserve the streams of an upgraded cluster without waiting for the next change of leader."""
     if reserved.in_use(runtime.secrets):
@@ -113,7 +124,7 @@ async def reserve_when_due(runtime: Runtime, buckets: Buckets, leads: Callable[[
             continue
         try:
             await buckets.ensure()
-            await readers.ensure(runtime.bus, len(runtime.cluster.cluster.voters), reserve=True)
+            await readers.ensure(runtime.bus, joined_voters(runtime), reserve=True)
         except (BusError, BucketsLost, VoterStoreError) as error:
             _log.warning("replies can still be stored as records: %s", error)
         else:
@@ -121,16 +132,21 @@ async def reserve_when_due(runtime: Runtime, buckets: Buckets, leads: Callable[[
 
 
 async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
-    """Whenever this place leads, until it has seen that only voters keep streams."""
-    logged, settled = "", False
+    """Move the streams while this place leads, until all voters keep them and nobody else does."""
+    bus, voters = runtime.bus, len(runtime.cluster.cluster.voters)
+    logged, settled, pause = "", False, POLL_INTERVAL
     while True:
-        await asyncio.sleep(POLL_INTERVAL)
+        await asyncio.sleep(pause)
         if not leads():
             continue
+        if joined_voters(runtime) < voters:
+            pause = POLL_AGAIN  # `holdfast replace` waits for the new voter's replicas
+            continue
         try:
-            if await leave_to_voters(runtime.cluster, runtime.bus.servers, runtime.secrets):
+            if await leave_to_voters(runtime.cluster, bus.servers, runtime.secrets):
                 await buckets.ensure()
-                if settled:
+                await readers.ensure(bus, voters, reserve=reserved.in_use(runtime.secrets))
+                if settled and await replicas.are_complete(bus, voters):
                     return
                 settled = True  # once more: streams that are on their way keep their old settings
         except (BusError, BucketsLost, VoterStoreError) as error:

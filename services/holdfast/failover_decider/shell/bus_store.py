@@ -10,12 +10,15 @@ import logging
 import os
 from pathlib import Path
 
-from holdfast import clock
+from holdfast import checks, clock
 from holdfast.bus import damaged_store, replicas
 from holdfast.bus.errors import BusError
-from holdfast.bus.replicas import DAMAGED_RECORD, kept_by_others, lacks
+from holdfast.bus.replicas import kept_by_others, lacks
 from holdfast.bus.subjects import OWNERSHIP_BUCKET, VOLUMES_BUCKET
 from holdfast.bus.watch import replica_is_damaged
+from holdfast.codes import Code, Coded
+from holdfast.config.light_witness import LightWitness
+from holdfast.kinds.section import TcpCheck
 from holdfast.local.writable import unwritable
 from holdfast.service import Runtime
 
@@ -41,24 +44,45 @@ class BusStore:
         """What is wrong with the store, with its cure; empty if nothing is. Raises BusError."""
         rt, voters = self._rt, self._rt.cluster.cluster.voters
         if unusable := await asyncio.to_thread(self._unusable):
-            return f"the nats-server of {rt.place} cannot use its store: {unusable}"
-        streams = await replicas.reports(rt.bus)
+            problem = f"the nats-server of {rt.place} cannot use its store: {unusable}"
+            return Coded(problem, Code.STORE_FAILS)
+        try:
+            streams = await replicas.reports(rt.bus)
+        except BusError:
+            if missing := await self._missing_server():
+                return missing
+            raise
+        leaderless = not all(stream.get("leader") for stream in streams)
+        if leaderless and (missing := await self._missing_server()):
+            return missing
         if all(kept_by_others(one, rt.place, voters) for one in streams):
             await self._replace_if_damaged()
         else:
             self._try_at = 0.0
         if any(lacks(one, rt.place, voters) for one in streams):
-            return (
+            return Coded(
                 f"the nats-server of {rt.place} does not keep the cluster's records, so the "
                 "cluster can survive fewer further losses: see that server's log, and start it "
-                "again"
+                "again",
+                Code.STORE_FAILS,
             )
         if await self._has_damaged_record():
-            return (
-                f"the nats-server of {rt.place} {DAMAGED_RECORD}, so the cluster can survive "
-                f"fewer further losses: check that disk, and run `holdfast replace {rt.place}`"
+            return Coded(
+                f"the nats-server of {rt.place} has a damaged record, so the cluster can survive "
+                f"fewer further losses: check that disk, and run `holdfast replace {rt.place}`",
+                Code.RECORD_DAMAGED,
             )
         return ""
+
+    async def _missing_server(self) -> str:
+        """Say so if this place's server does not listen. Without a leader, no stream tells that."""
+        name = self._rt.place
+        place = self._rt.cluster.places()[name]
+        result = await checks.run(TcpCheck(host=place.address, port=place.bus.client_port))
+        if result.ok or result.unknown or result.slow:
+            return ""
+        problem = f"the nats-server of {name} does not run: see its log, and start it again"
+        return Coded(problem, Code.STORE_FAILS)
 
     async def _has_damaged_record(self) -> bool:
         """Whether the last reading has found one. The server itself never looks for such damage."""
@@ -81,7 +105,9 @@ class BusStore:
         if self._store is None:
             return ""
         if not os.path.exists(members := self._store / damaged_store.MEMBERS):
-            return f"{self._store} was emptied: `systemctl restart holdfast-bus` refills it"
+            light = LightWitness.of(self._rt.cluster, self._rt.place)
+            restart = light.restart_command if light else "systemctl restart holdfast-bus"
+            return f"{self._store} was emptied: `{restart}` refills it"
         return (why := unwritable(members)) and f"{why}, and restart that server"
 
     async def _replace_if_damaged(self) -> None:

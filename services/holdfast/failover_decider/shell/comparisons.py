@@ -12,6 +12,7 @@ from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.failover_decider.core import differences
+from holdfast.failover_decider.core.differences import Standby
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.state import State
 from holdfast.local import ticks
@@ -43,15 +44,15 @@ class Comparisons:
                 if self._is_due(group):
                     await self.compare(group)
 
-    async def afresh(self, group: str) -> dict[str, str | None]:
-        """For `holdfast try`: by node, how it differs now; None where that is not known in time."""
+    async def afresh(self, group: str) -> dict[str, Standby]:
+        """Return how each node differs now, as far as that is known in time for `holdfast try`."""
         try:
             async with asyncio.timeout(DESCRIBE_WITHIN + TELL_WITHIN):
                 return await self.compare(group)
         except TimeoutError:
-            return dict.fromkeys(self._boots(group))
+            return dict.fromkeys(self._boots(group), Standby(None))
 
-    async def compare(self, group: str, *, everything: bool = False) -> dict[str, str | None]:
+    async def compare(self, group: str, *, everything: bool = False) -> dict[str, Standby]:
         """Read the settings, and tell each node its result. `everything`: accept what differs."""
         if len(self._boots(group)) < 2:
             return {}
@@ -64,15 +65,15 @@ class Comparisons:
                 nodes = await self._describe_all(group, boots)
             accepted = differences.accepted(nodes, everything=everything)
             found = {
-                node: differences.of_standby(nodes, owner or min(nodes), node, accepted)
+                node: differences.with_files(nodes, owner or min(nodes), node, accepted)
                 for node in nodes
             }
             results = {
                 node: Compared(group=group, boot=boots[node], accepted=accepted, differs=differs)
-                for node, differs in found.items()
+                for node, (differs, *_) in found.items()
             }
             await asyncio.gather(*(self._tell(*one) for one in results.items()))
-            return dict.fromkeys(boots) | found
+            return dict.fromkeys(boots, Standby(None)) | found
 
     def _is_due(self, group: str) -> bool:
         if not self._state().leading or (owner := self._owner(group)) is None:

@@ -243,7 +243,7 @@ class Configurations:
                 if isinstance(error, NotApplicable | ConfirmationError):
                     subject = subjects.admin("decider")
                     self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
-                return Refused(reason=f"{error.place}: {error.problem}: {error.cure}"[:1000])
+                return Refused(reason=f"{error.place}: {error.problem}: {error.cure}")
             if not lately(wanted.signed_at, datetime.now(UTC)):
                 reason = f"it was signed at {wanted.signed_at}: check the clocks of both machines"
                 return Refused(reason=reason)
@@ -268,10 +268,10 @@ class Configurations:
         if reason:
             self._writing = None
             refused = ConfigurationRefused(
-                operator=wanted.operator, digest=wanted.digest, reason=reason[:1000]
+                operator=wanted.operator, digest=wanted.digest, reason=reason
             )
             self._rt.emit(refused, entity=entity, incident=incident, cause=incident)
-            return Refused(reason=reason[:1000])
+            return Refused(reason=reason)
         return AppliedReply(number=wanted.number, incident=incident)
 
     async def _write(self, wanted: Configuration, applied: Draft) -> str | None:

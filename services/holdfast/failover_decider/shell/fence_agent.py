@@ -24,7 +24,7 @@ from holdfast.config.hypervisor_agents import (
 )
 from holdfast.config.machines import ACCEPT
 from holdfast.config.model import FenceDevice, Node
-from holdfast.fence_agents import libvirt, managers, options, program
+from holdfast.fence_agents import libvirt, managers, options, program, times
 from holdfast.fence_agents.login import Login
 from holdfast.fence_agents.metadata import FenceError
 
@@ -313,7 +313,8 @@ class _Level:
 
     async def _run_agent(self, device: FenceDevice, action: str) -> tuple[int, str]:
         path, order = await self._prepared(device)
-        return await program.run(path, {**order, "action": action}, device.timeout)
+        limit = times.limit(await program.describe(path), device, order, action)
+        return await program.run(path, {**order, "action": action}, limit)
 
     async def _prepared(self, device: FenceDevice) -> tuple[Path, dict[str, str]]:
         """The agent and its checked options, if the order still stands."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from holdfast import clock
 from holdfast.config import ClusterFile
+from holdfast.config.comparison import same
 from holdfast.failover_decider.core.messages import (
     CheckDevices,
     DevicesChecked,
@@ -60,7 +61,9 @@ class FenceRuns:
     def use(self, cluster: ClusterFile) -> list[str]:
         """Later runs use these devices. Returns the nodes whose devices have changed."""
         before, self._cluster = self._cluster.nodes, cluster
-        changed = [name for name, node in cluster.nodes.items() if node.fence != before[name].fence]
+        changed = [
+            name for name, node in cluster.nodes.items() if not same(node.fence, before[name].fence)
+        ]
         for name in self._early.keys() & changed:
             self._early.pop(name).task.cancel()
         return changed

@@ -85,7 +85,7 @@ class Inspections:
                 self._examiner = running.process
                 facts, devices = await asyncio.gather(running.gather(plan), self._devices())
         except HoldfastError as error:
-            return Refused(reason=error.problem[:1000])
+            return Refused(reason=error.problem)
         reply = FactsReply(facts=facts, devices=devices)
         fits = len(msgspec.json.encode(reply)) <= MAX_MESSAGE_BYTES
         return reply if fits else Refused(reason="its facts do not fit into one message")
@@ -126,4 +126,4 @@ class Inspections:
         try:
             return await make_excerpt(rt.home.state, rt.secrets, rt.config_text, size)
         except HoldfastError as error:
-            return Refused(reason=error.problem[:1000])
+            return Refused(reason=error.problem)

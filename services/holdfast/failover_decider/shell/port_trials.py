@@ -53,6 +53,20 @@ async def _watch(rt: Runtime, attempts: list[Attempt]) -> list[Attempt]:
         return watch.arrivals([attempt for answer in answers for attempt in answer.attempts])
 
 
+async def unknown_name(rt: Runtime, live: list[str]) -> str:
+    """Say which of the `live` places this one could not call again, since its name is unknown.
+
+    A container engine forgets the name of a place that is off, so only live ones are asked about.
+    """
+    for name, place in rt.cluster.places().items():
+        if name in live and await asyncio.to_thread(knocks.look_up, place.address) is None:
+            return (
+                f"{rt.place} cannot look up {place.address}, and so cannot connect to {name} "
+                "again: add that name to DNS or /etc/hosts"
+            )
+    return ""
+
+
 async def problem(rt: Runtime, *, leading: bool) -> str:
     """The closed ports of this place. The leader also speaks for the places without a vote."""
     voteless = rt.cluster.places().keys() - {*rt.cluster.cluster.voters} if leading else set()

@@ -25,8 +25,9 @@ from holdfast.events import (
     decode_envelope,
     encode_envelope,
 )
-from holdfast.events.fields import group_entity
 from holdfast.failover_decider.core.state import State
+from holdfast.failover_decider.shell.buckets import joined_voters
+from holdfast.failover_decider.status import removals
 from holdfast.failover_decider.status.events import Publication, publications
 from holdfast.failover_decider.status.rehearsals import standings
 from holdfast.failover_decider.status.summary import (
@@ -66,8 +67,12 @@ class StatusPublisher:
         self._values: dict[str, bytes] = {}
         self._revisions: dict[str, int] = {}
         self._unwritten: set[str] = set()
+        self._leaving: set[str] = set()
+        """The unwritten values of what was removed."""
+        self._cleared_for: object = None
+        """The cluster file by which the values of removed things were last looked for."""
         self._complained = self._broken = False
-        self._ensured = False
+        self._ensured = self._clear_due = False
 
     def collect(self, now: float) -> None:
         """Notice what has changed. Called after each step of the core; takes microseconds."""
@@ -91,6 +96,9 @@ class StatusPublisher:
         for one in self._changes.changes(state, now):
             self._waiting.append((one, clock.wall_time()))
             self._work.set()
+        if state.cluster is not self._cleared_for and removals.knows_configuration(state, now):
+            self._cleared_for, self._clear_due = state.cluster, True
+            self._work.set()
 
     async def run(self) -> None:
         """Tell what was seen, until cancelled."""
@@ -102,9 +110,11 @@ class StatusPublisher:
             now = clock.monotonic()
             if now >= refresh_at:
                 self._unwritten |= self._values.keys()
-                refresh_at = now + REFRESH_EVERY
+                refresh_at, self._clear_due = now + REFRESH_EVERY, True
+            if self._clear_due:
+                await self._clear()
             await self._write_all()
-            pause = AGAIN_AFTER if self._unwritten else refresh_at - now
+            pause = AGAIN_AFTER if self._unwritten or self._clear_due else refresh_at - now
             try:
                 async with asyncio.timeout(pause):
                     await self._work.wait()
@@ -118,6 +128,34 @@ class StatusPublisher:
             memory.clear()
         self._waiting.clear()
         self._unwritten.clear()
+        self._leaving.clear()
+        self._cleared_for = None
+
+    async def _clear(self) -> None:
+        """Tell of what has left the configuration, under whichever leader, and end its values."""
+        self._clear_due = False
+        if not removals.knows_configuration(self._state(), monotonic()):
+            self._cleared_for = None
+            return
+        try:
+            await self._ensure()
+            kept = await readers.kept_entities(self._rt.bus) | self._values.keys()
+        except BusError as error:
+            self._ensured, self._clear_due = False, True
+            _log.info("the last values of removed things are not looked for yet: %s", error)
+            return
+        for name in removals.removed(self._state(), kept - self._leaving):
+            if name not in self._values:
+                await self._read(name)
+            state = self._state()
+            if not (state.leading and name in self._values and removals.removed(state, [name])):
+                continue
+            self._changes.forget(name)
+            data = removals.last_event(name, self._last[name], clock.wall_time())
+            entity = name.replace("incident/", "group/")
+            if data is None or self._emit(Publication(data, None, name), entity):
+                self._leaving.add(name)
+                self._unwritten.add(name)
 
     async def _publish(self, one: Summary, when: str) -> None:
         incident = f"incident/{one.group}" if isinstance(one, GroupSummary) else ""
@@ -130,10 +168,10 @@ class StatusPublisher:
             one, self._last.get(one.entity), self._last.get(incident), when, ids.uuid7()
         )
         for each in publication:
-            self._emit(each, one)
+            self._emit(each, one.entity)
 
-    def _emit(self, publication: Publication, about: Summary) -> None:
-        entity = group_entity(about.group) if isinstance(about, GroupSummary) else about.entity
+    def _emit(self, publication: Publication, entity: str) -> bool:
+        """Spool an event, note it as a last value, and return whether that was possible."""
         draft = Draft(
             id=ids.uuid7(),
             data=publication.data,
@@ -145,13 +183,20 @@ class StatusPublisher:
             envelope = self._rt.outbox.emit(draft)
         except SpoolError as error:
             _log.error("%s is not told: %s", entity, error)
-            self._changes.forget(about.entity)  # so it is seen, and told, again
-            return
-        if not publication.keep:
-            return
-        self._last[publication.keep] = publication.data
-        self._values[publication.keep] = encode_envelope(envelope)
-        self._unwritten.add(publication.keep)
+            self._changes.forget(entity)  # so it is seen, and told, again
+            return False
+        if publication.keep:
+            self._last[publication.keep] = publication.data
+            self._values[publication.keep] = encode_envelope(envelope)
+            self._unwritten.add(publication.keep)
+            self._leaving.discard(publication.keep)
+        return True
+
+    async def _ensure(self) -> None:
+        if not self._ensured:
+            reserve = reserved.in_use(self._rt.secrets)
+            await readers.ensure(self._rt.bus, joined_voters(self._rt), reserve=reserve)
+            self._ensured = True
 
     async def _read(self, name: str) -> None:
         """Learn what was told last, by whoever led then."""
@@ -159,11 +204,7 @@ class StatusPublisher:
         self._last[name] = None
         while self._state().leading:
             try:
-                if not self._ensured:
-                    voters = len(self._rt.cluster.cluster.voters)
-                    reserve = reserved.in_use(self._rt.secrets)
-                    await readers.ensure(self._rt.bus, voters, reserve=reserve)
-                    self._ensured = True
+                await self._ensure()
                 raw, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
             except BusError as error:
                 self._ensured = False
@@ -189,7 +230,12 @@ class StatusPublisher:
                     _, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
                 reserve = reserved.in_use(self._rt.secrets)
                 written = await readers.write_last_value(
-                    self._rt.bus, name, value, self._revisions[name], reserve=reserve
+                    self._rt.bus,
+                    name,
+                    value,
+                    self._revisions[name],
+                    reserve=reserve,
+                    last=name in self._leaving,
                 )
             except Conflict:
                 self._revisions.pop(name, None)
@@ -202,6 +248,10 @@ class StatusPublisher:
                 self._revisions[name] = written
                 self._complained = False
                 self._unwritten.discard(name)
+                if name in self._leaving:
+                    self._leaving.remove(name)
+                    for memory in (self._last, self._values, self._revisions):
+                        del memory[name]
 
     def _complain(self, error: BusError) -> None:
         if not self._complained:

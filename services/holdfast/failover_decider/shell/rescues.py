@@ -1,15 +1,19 @@
 """Asks for rescues before this decider may lead, and tells old machines of this place's own."""
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Sized
 
+import msgspec
+
 from holdfast import clock
+from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.messages import RescuesChecked
 from holdfast.failover_decider.core.state import State
 from holdfast.local import ticks
 from holdfast.local.stopping import unless_stopping
-from holdfast.rescue import files, notices
+from holdfast.rescue import files, notices, sides
 from holdfast.rescue.mark import SUPERSEDED
 from holdfast.rescue.runtime import Standalone
 from holdfast.service import Runtime
@@ -52,6 +56,22 @@ async def watch(
 
 
 async def main(rt: Standalone) -> None:
-    """All that the decider of a place does that has left its cluster."""
-    addresses = rt.cluster.places()[rt.place].all_addresses()
-    await unless_stopping(rt.stopping, notices.serve(addresses, rt.mark.notices), "notices")
+    """Serve the notices and the account of a place that has left its cluster."""
+    addresses, account = rt.cluster.places()[rt.place].all_addresses(), b""
+
+    async def keep_account() -> None:
+        nonlocal account
+        while True:
+            with contextlib.suppress(HoldfastError):
+                own = await asyncio.to_thread(
+                    sides.own_account, rt.cluster, rt.place, rt.state.parent
+                )
+                account = msgspec.json.encode(own) + b"\n"
+            await asyncio.sleep(ticks.until(EVERY))
+
+    async def serve() -> None:
+        port = rt.cluster.own_rescue_port(rt.place)
+        sending = notices.serve(addresses, rt.mark.notices, lambda: account, port)
+        await asyncio.gather(keep_account(), sending)
+
+    await unless_stopping(rt.stopping, serve(), "notices")

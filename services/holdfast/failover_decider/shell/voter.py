@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import msgspec
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.codes import Code, SentCode
 from holdfast.failover_decider.core.messages import LeaderSeen
 from holdfast.failover_decider.shell import voter_store
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
@@ -47,7 +49,7 @@ from holdfast.wire.leases import FalseOff
 LEARN_AGAIN = 0.5
 PADDING = 9216
 """Random bytes, which fill a jumbo frame even on a compressed route."""
-CHANGED = "to change the voters, follow docs/voters.md; else restore the file"
+CHANGED = "to change the voters, follow `holdfast manual voters`; else restore the file"
 _log = logging.getLogger("holdfast.voter")
 
 
@@ -78,10 +80,18 @@ class Voter:
         self._lost = asyncio.Event()
         self.notice = ""
         """What the leader is to know of this place, told with every vote for it."""
+        self.probes: list[str] = []
+        """The probes whose problems the notice describes."""
+        self.code: SentCode = msgspec.UNSET
+        """What the notice says, for programs."""
         self.distrusted: Callable[[], list[FalseOff]] = list
         """The fence devices that this place does not trust, told to who asks."""
         self.reaches: list[str] = []
         """The voters that answered this one at its last check, told to who asks."""
+        self.operators: int | msgspec.UnsetType = msgspec.UNSET
+        """The serial number of this place's list of operators, told to who asks."""
+        self.never_joined: Callable[[], list[str]] = list
+        """The voters that are known to be blank without being asked."""
         self._progress = ""
         terms, self._pledge = voter_store.load_all(
             self._path, max_ttl=timing.ttl, electorate=lists(filed)[0]
@@ -152,7 +162,8 @@ class Voter:
                 await asyncio.sleep(early)
                 continue
             asked_at = clock.monotonic()
-            replies = {reply.voter: reply for reply in await self.ask_others()}
+            answers = [*self._of_never_joined(), *await self.ask_others()]
+            replies = {reply.voter: reply for reply in answers}
             now = clock.monotonic()
             learnt = learn(self._state, replies, len(self._voters), asked_at=asked_at, now=now)
             if not learnt.blank:
@@ -164,6 +175,15 @@ class Voter:
                 return
             await asyncio.sleep(LEARN_AGAIN)
 
+    def _of_never_joined(self) -> list[Terms]:
+        """What the voters that have never had keys would answer."""
+        state = self._state
+        return [
+            Terms(voter=name, blank=True, terms=[], electorate=state.filed, longest_ttl=state.bound)
+            for name in self.never_joined()
+            if name != self._place and name in self._voters
+        ]
+
     async def change(self, nodes: list[str]) -> None:
         """Follow a change of the voters that the cluster file names, or that this place missed."""
         while self._state.blank or not reconfiguration.arrived(self._state):
@@ -174,9 +194,9 @@ class Voter:
             replies = {reply.voter: reply for reply in await self.ask_others()}
             try:
                 await self._step(replies, nodes, asked_at)
-                self._progress = reconfiguration.progress(self._state, replies, nodes)[:1000]
+                self._progress = reconfiguration.progress(self._state, replies, nodes)
             except voter_store.VoterStoreError as error:
-                self._progress = f"the list of voters cannot change: {error}"[:1000]
+                self._progress = f"the list of voters cannot change: {error}"
         self._progress = reconfiguration.progress(self._state, {}, nodes)
 
     async def _step(self, replies: dict[str, Terms], nodes: list[str], asked_at: float) -> None:
@@ -234,6 +254,8 @@ class Voter:
                     buckets=self._buckets(),
                     distrusted=self.distrusted(),
                     reaches=self.reaches,
+                    wall=time.time(),
+                    operators=self.operators,
                 )
             await self._settle()
             result = await self._answer(request)
@@ -242,8 +264,12 @@ class Voter:
             self._state = result.state
         if request.lease == LEADER_LEASE and result.vote.granted:
             self._report(request.successor if isinstance(request, Release) else "")
-            if notice := self._progress or self.notice:
-                return msgspec.structs.replace(result.vote, reason=notice)
+            if self._progress:
+                code = Code.VOTERS_AGREED if reconfiguration.arrived(self._state) else msgspec.UNSET
+                return replace(result.vote, reason=self._progress, code=code)
+            if self.notice:
+                probes = self.probes or msgspec.UNSET
+                return replace(result.vote, reason=self.notice, probes=probes, code=self.code)
         return result.vote
 
     async def _answer(self, request: Renew | Claim | Release) -> Answer:

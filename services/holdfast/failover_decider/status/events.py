@@ -21,6 +21,7 @@ from holdfast.failover_decider.status.summary import (
     VolumeSummary,
 )
 from holdfast.ids import moment
+from holdfast.prose import shortened
 from holdfast.timing import wall_seconds
 
 OpenIncident = IncidentOpened | IncidentUpdated
@@ -62,7 +63,7 @@ def publications(
                 node=summary.node,
                 epoch=summary.epoch,
                 since=since,
-                reason=summary.reason[:1000],
+                reason=summary.reason,
                 incident=open_,
                 command=summary.command,
             )
@@ -129,7 +130,8 @@ def _incident(
         return None, None
     if summary.state != "stopped" and not summary.steady:
         return last.key, None  # on its way, or nobody knows, or it may end again at once
-    return None, _resolved(last, summary, since)
+    served = msgspec.structs.replace(last, served=last.served - summary.unwell_for)
+    return None, resolved(served, summary, since)
 
 
 def _interrupted(
@@ -137,12 +139,13 @@ def _interrupted(
 ) -> OpenIncident | IncidentResolved:
     """The incident of a group that has served, but not for long enough to end it."""
     if not summary.unwanted or summary.silent_for:
-        return _resolved(incident, last, last.since)
+        return resolved(incident, last, last.since)
     served = round(incident.served + wall_seconds(last.since, began), 3)
     return msgspec.structs.replace(incident, state="active", served=served)
 
 
-def _resolved(last: OpenIncident, end: GroupSummary | GroupState, until: str) -> IncidentResolved:
+def resolved(last: OpenIncident, end: GroupSummary | GroupState, until: str) -> IncidentResolved:
+    """Return the end of an incident, which has lasted until the wall time `until`."""
     return IncidentResolved(
         group=end.group,
         key=last.key,
@@ -161,7 +164,7 @@ def _goes_wrong(
     if last is not None and (last.state, last.node, last.reason, last.cause) == (
         summary.state,
         summary.node,
-        summary.reason[:1000],
+        shortened(summary.reason),
         cause,
     ):
         return last.key, None
@@ -174,7 +177,7 @@ def _goes_wrong(
         state=summary.state,
         node=summary.node,
         severity="critical" if summary.state == "down" or summary.command else "warning",
-        reason=summary.reason[:1000],
+        reason=summary.reason,
         command=summary.command,
         cause=cause,
         served=last.served if last else 0.0,

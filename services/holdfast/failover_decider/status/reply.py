@@ -7,14 +7,20 @@ from holdfast.config.volume_check import copied
 from holdfast.events.fields import path_probe
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.moves import former_owners
-from holdfast.failover_decider.core.nodes import device_checks, duplicates, monitors, silence
+from holdfast.failover_decider.core.nodes import (
+    device_checks,
+    duplicates,
+    monitors,
+    quorum,
+    silence,
+)
 from holdfast.failover_decider.core.nodes.boots import awaited
 from holdfast.failover_decider.core.overrides import left
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose, failed_start
 from holdfast.failover_decider.core.placement.redundancy import losses
 from holdfast.failover_decider.core.requests.scheduled import obstacle
-from holdfast.failover_decider.core.rules import live, maintenance, planned, retry
+from holdfast.failover_decider.core.rules import instances, live, maintenance, planned, retry
 from holdfast.failover_decider.core.rules.verdicts import DISABLED
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.failover_decider.status.rehearsals import rehearsals
@@ -40,18 +46,24 @@ from holdfast.wire.volumes import VolumePulse, VolumeStatus
 def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) -> StatusReply:
     """The whole cluster; pure. `wall`: the Unix time. `brief`: see `StatusRequest`."""
     unbearable = {} if brief else losses(state, now)
+    stored = state.overrides.stored
     return StatusReply(
         cluster=state.cluster.cluster.name,
         configuration=state.configuration,
         leader=state.place,
         leader_term=state.leadership.term,
         silent_voters=sorted(state.silent_voters),
+        voters_silent_for={} if brief else quorum.silences(state, now),
         notices=_notices(state),
+        notice_probes=state.notice_probes or {},
+        notice_codes=_notice_codes(state),
         paths=_paths(state),
         nodes=[_node(state, view, now) for view in state.nodes.values()],
         groups=[_group(state, view, now) for view in state.groups.values()],
-        marks=[_mark(state, mark, now) for mark in state.overrides.stored.marks],
-        scheduled=[_scheduled(state, one, now) for one in state.overrides.stored.switchovers],
+        marks=[_mark(state, mark, now) for mark in stored.marks if _is_shown(state, mark)],
+        scheduled=[
+            _scheduled(state, one, now) for one in stored.switchovers if one.group in state.groups
+        ],
         volumes=[
             _copy(state, view.node, pulse, heard=alive(state, view, now))
             for view in state.nodes.values()
@@ -66,7 +78,23 @@ def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) 
 
 def _loss(state: State, node: str, reason: str, now: float) -> LossStatus:
     cure = cures.of_loss(state, node, now)
-    return LossStatus(node=node, reason=cures.explained(reason, cure), command=cures.command(cure))
+    back = None if cure else cures.way_back(state, node, now)
+    return LossStatus(
+        node=node,
+        reason=cures.explained(reason, cure or back),
+        command=cures.command(cure),
+        way_back=cures.command(back),
+    )
+
+
+def _is_shown(state: State, mark: Mark) -> bool:
+    """Return whether a mark is about something that the configuration has.
+
+    A removed node's maintenance is shown if it expires: `node remove` looks for that one to end it.
+    """
+    if mark.scope == "node":
+        return mark.name in state.nodes or (mark.kind == "maintenance" and mark.left is not None)
+    return mark.scope != "group" or mark.name in state.groups
 
 
 def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
@@ -81,6 +109,7 @@ def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
         left=left(state.overrides, mark, now),
         drained=mark.drained,
         network=mark.network,
+        hosts=mark.hosts or [],
         command=cures.command(cure),
     )
 
@@ -153,7 +182,10 @@ def _node(state: State, view: NodeView, now: float) -> NodeStatus:
         configuration_problem=view.recovery.configuration_problem if view.recovery else "",
         command=cures.command(cures.of_node(state, view, now)),
         lease_kept_for=_kept_for(state, view, now),
-        risks=list(machines.risks(state.cluster, view.node, detected=virtual)),
+        risks=[
+            *machines.risks(state.cluster, view.node, detected=virtual),
+            *machines.power_risks(state.cluster, view.node),
+        ],
         lease_lasts=max(0.0, view.recovery.lease_until - view.recovery.now)
         if view.recovery
         else 0.0,
@@ -163,6 +195,7 @@ def _node(state: State, view: NodeView, now: float) -> NodeStatus:
             *monitors.status_signals(state, view, now),
             *duplicates.status_signals(view),
             *device_checks.status_signals(state, view),
+            *instances.status_signals(state, view, now),
         ],
     )
 
@@ -239,7 +272,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         owner=record.owner,
         epoch=record.epoch,
         phase=record.phase,
-        reported=report.state if report else "",
+        reported=("failed" if report.unserved else report.state) if report else "",
         reason=cures.explained(reason, cure),
         command=cures.command(cure),
         failed_starts={n: why for n in nodes if (why := failed_start(state, view.group, n))},
@@ -251,6 +284,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         strays=_strays(state, view, now),
         local_data=_local_data(state, view.group, now),
         differing=_differing(state, view.group, now),
+        jobs=report.jobs if report else "",
         kills={
             name: there.kill
             for name, node in state.nodes.items()
@@ -272,7 +306,11 @@ def _migration(record: OwnershipRecord, report: GroupReport | None) -> Migration
 
 def _unready(state: State, group: str, now: float) -> dict[str, str]:
     reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
-    reasons = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
+    reasons = {
+        name: one.unable or one.instance_failure or one.obstacle
+        for name, one in reports.items()
+        if one is not None
+    }
     return {name: why[:300] for name, why in reasons.items() if why}
 
 
@@ -317,7 +355,12 @@ def _held_by(state: State, view: GroupView, now: float) -> str:
         return ""
     last = f"last it failed on {intent.failure}" if intent and intent.failure else ""
     reasons = [choice.nobody()[:500], retry.outlook(state, view, now), last]
-    return "; ".join(filter(None, reasons))[:1000]
+    return "; ".join(filter(None, reasons))
+
+
+def _notice_codes(state: State) -> dict[str, str]:
+    codes = state.notice_codes or {}
+    return {voter: codes[voter] for voter in _notices(state) if codes.get(voter)}
 
 
 def _notices(state: State) -> dict[str, str]:

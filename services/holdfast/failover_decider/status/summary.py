@@ -6,17 +6,19 @@ from typing import Literal
 import msgspec
 
 from holdfast.config.volume_check import copied
-from holdfast.events.fields import group_entity, node_entity, volume_entity
+from holdfast.events.fields import Health, Layer, group_entity, node_entity, volume_entity
 from holdfast.events.ownership import MoveKind
 from holdfast.events.standings import GroupStanding
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.silence import leaves
+from holdfast.failover_decider.core.placement import layers
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import causes, live, maintenance, precautions
 from holdfast.failover_decider.core.rules.rest import at_rest
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.status.reply import life
 from holdfast.ownership import Intent, Phase
+from holdfast.probes import WORKED_ON
 from holdfast.structs import replace
 from holdfast.wire import GroupReport
 from holdfast.wire.volumes import VolumePulse
@@ -53,6 +55,8 @@ class GroupSummary(msgspec.Struct, frozen=True):
     """What a person has to type for it."""
     steady: bool = False
     """It has served for a while."""
+    unwell_for: float = 0.0
+    """Once it is steady: the seconds for which it was active before all its checks passed."""
     silent_for: float = 0.0
     """Seconds between its node's last sign of life and the signal that began `after`."""
     down_for: float | None = None
@@ -212,6 +216,10 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
         case "active" if report.withheld:
             named = Cause(report.withheld.incident, report.withheld.event)
             return _of_owner(view, "failed", report.reason, unwanted=True, after=named)
+        case "active" if report.unserved and (instance := report.instance):
+            if instance.incident and instance.event:
+                after = Cause(instance.incident, instance.event)
+            return _of_owner(view, "failed", report.unserved, unwanted=True, after=after)
         case "active":
             active = _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
             # UUIDv7s sort by time: the later of the move's end and a local restart's.
@@ -305,6 +313,7 @@ class ChangeTracker:
     def __init__(self) -> None:
         self._last: dict[str, Summary] = {}
         self._serves_since: dict[str, float] = {}
+        self._active_since: dict[str, float] = {}
         self._frozen_since: dict[str, float] = {}
 
     def __bool__(self) -> bool:
@@ -315,7 +324,7 @@ class ChangeTracker:
         unchanged = {name for name, view in state.groups.items() if self._still(state, view, now)}
         for one in summaries(state, now, unchanged):
             if isinstance(one, GroupSummary):
-                one = self._steady(one, now)
+                one = self._steady(state, one, now)
             elif isinstance(one, VolumeSummary):
                 one = self._blocked(one, now)
             if not same(one, self._last.get(one.entity)):
@@ -335,6 +344,7 @@ class ChangeTracker:
             and (last.epoch, last.reason, last.steady)
             == (view.record.epoch, "", now - since >= STEADY)
             and at_rest(state, view)
+            and (last.steady or not _unwell(state, last))
         )
 
     def _blocked(self, one: VolumeSummary, now: float) -> VolumeSummary:
@@ -344,9 +354,25 @@ class ChangeTracker:
         since = self._frozen_since.setdefault(one.volume, now)
         return replace(one, blocked=now - since >= BLOCKED_AFTER)
 
-    def _steady(self, one: GroupSummary, now: float) -> GroupSummary:
+    def _steady(self, state: State, one: GroupSummary, now: float) -> GroupSummary:
+        """Return the summary, which is steady once all of the group has been well for a while."""
         if one.state != "active":
             self._serves_since.pop(one.group, None)
+            self._active_since.pop(one.group, None)
             return one
+        active_since = self._active_since.setdefault(one.group, now)
         since = self._serves_since.setdefault(one.group, now)
-        return replace(one, steady=now - since >= STEADY)
+        if now - since >= STEADY:
+            return replace(one, steady=True, unwell_for=since - active_since)
+        if _unwell(state, one):
+            self._serves_since[one.group] = now
+        return one
+
+
+def _unwell(state: State, summary: GroupSummary) -> bool:
+    """Return whether a resource of an active group fails its checks, or is down for others."""
+    return any(
+        signal.probe in WORKED_ON
+        or (signal.state is Health.FAILED and signal.layer is Layer.APPLICATION)
+        for signal in layers.signals_for(state, state.nodes[summary.node or ""], summary.group)
+    )

@@ -112,7 +112,12 @@ class Host:
         done_at = self._done.setdefault(order.intent, now + takes)
         done = now >= done_at
         state = _STATES[order.action, done]
-        self.groups[order.group] = GroupReport(group=order.group, epoch=order.epoch, state=state)
+        self.groups[order.group] = GroupReport(
+            group=order.group,
+            epoch=order.epoch,
+            state=state,
+            instance=report.instance if report else UNSET,
+        )
         migrated = now - done_at if done and order.live else UNSET
         return OrderReply(intent=order.intent, accepted=True, done=done, migrated=migrated)
 

@@ -4,6 +4,7 @@ from typing import Any
 
 import msgspec
 
+from holdfast.config.comparison import same
 from holdfast.config.machines import machine_of
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
@@ -155,13 +156,17 @@ def predict(
 def _with_causes(
     made: list[Made], snapshots: dict[str, Snapshot], old: ClusterFile, new: ClusterFile
 ) -> list[Made]:
-    """Mark the decisions for unchanged groups that would also be made without the new file."""
+    """Mark the decisions that would also be made without the new file.
+
+    A group with other resources is left out, because the change may be what lets its start succeed.
+    """
     unchanged = World(snapshots)
     _to_rest(unchanged)
     regardless = {
         (decision.group, decision.source, decision.target)
         for decision in _outcomes(unchanged)[0]
-        if old.groups[decision.group] == new.groups.get(decision.group)
+        if decision.group in new.groups
+        and same(old.groups[decision.group].resources, new.groups[decision.group].resources)
     }
     return [
         replace(decision, anyway=(decision.group, decision.source, decision.target) in regardless)
@@ -297,7 +302,7 @@ def _groups(world: World, before: dict[str, str | None], names: list[str]) -> li
                 owner=owner,
                 phase=record.phase if record else Phase.STOPPED,
                 reason=record.reason if record else "",
-                served=report is not None and report.state == "active",
+                served=report is not None and report.state == "active" and not report.unserved,
             )
         )
     return ends

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from holdfast.codes import Coded, SentCode, code_of
 from holdfast.events.fields import Health, Layer
 
 
@@ -30,7 +31,8 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
         return Observation(
             subject=self,
             state=state,
-            reason=reason,
+            reason=str(reason) if isinstance(reason, Coded) else reason,
+            code=code_of(reason),
             measurements=measurements or {},
             failures=failures,
             hold=hold,
@@ -51,6 +53,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     subject: Subject
     state: Health
     reason: str
+    code: SentCode = msgspec.UNSET
     measurements: dict[str, float] = {}
     failures: int = 1
     hold: float = 0.0

@@ -9,11 +9,11 @@ from types import MappingProxyType
 
 import msgspec
 
+from holdfast.codes import Code
 from holdfast.events import Draft
 from holdfast.events.fields import Health, Layer
 from holdfast.events.health import HealthSignal
 from holdfast.ids import Mint
-from holdfast.kinds.base import PAUSED
 from holdfast.monitor.core.observation import Observation
 from holdfast.wire import SignalSummary
 
@@ -123,10 +123,8 @@ def _unless_paused(probes: MappingProxyType[str, Series], seen: Observation) -> 
     if seen.state is Health.FAILED and seen.subject.layer is Layer.APPLICATION:
         for name, other in probes.items():
             same = name != seen.subject.probe and other.instance == seen.subject.instance
-            other_reason = (
-                other.shown.reason if other.shown and other.state is Health.DEGRADED else ""
-            )
-            if same and other_reason.startswith(PAUSED):
+            shown = other.shown if other.state is Health.DEGRADED else None
+            if same and shown and Code.PAUSED.applies(shown.code, shown.reason):
                 reason = f"could not tell while it is paused: {seen.reason}"
                 return msgspec.structs.replace(seen, state=Health.UNKNOWN, reason=reason)
     return seen
@@ -227,5 +225,6 @@ def _summary(draft: Draft, seen: Observation, now: float) -> SignalSummary:
         since=now,
         object=seen.object,
         slow=seen.slow,
+        code=seen.code,
         instance=subject.instance,
     )

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.addressing import resources_on
+from holdfast.config.comparison import same
 from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
@@ -63,7 +64,7 @@ class StartedSections:
             return filed
         return (
             filed
-            if filed is not None and _without_timing(filed) == _without_timing(started)
+            if filed is not None and same(_without_timing(filed), _without_timing(started))
             else started
         )
 

@@ -109,12 +109,20 @@ class Supervisor:
             task.cancel()
             self._latest.pop(task, None)
 
-    def retire(self, tasks: Sequence[asyncio.Task[None]]) -> None:
-        """As `cancel`, and end their findings: a successor ends only those that it has made."""
+    def retire(self, tasks: Sequence[asyncio.Task[None]], successors: Sequence[Probe]) -> None:
+        """Cancel probes, and end the findings that their successors would not end.
+
+        A successor ends only findings about objects that it has made itself. A removed volume has
+        no successor.
+        """
+        entities = {probe.subject.entity for probe in successors}
         for task in tasks:
             for seen in self._latest.get(task, {}).values():
                 if seen.object and seen.state is not Health.OK:
                     reason = f"{seen.object}: inspected anew, because the cluster file has changed"
+                    self._report(replace(seen.subject.seen(Health.OK, reason), last=True))
+                elif seen.subject.entity not in entities:
+                    reason = "the cluster file no longer has it on this node"
                     self._report(replace(seen.subject.seen(Health.OK, reason), last=True))
         self.cancel(tasks)
 

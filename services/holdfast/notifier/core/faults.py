@@ -4,8 +4,10 @@ from dataclasses import dataclass
 
 import msgspec
 
+from holdfast import checks
 from holdfast.config.model import ClusterFile
 from holdfast.events import Envelope
+from holdfast.events.fields import CHECK_PROBES
 from holdfast.notifier.core.noise import matters
 from holdfast.notifier.core.troubles import Fault, Knowledge, Trouble
 from holdfast.probes import ProbeName
@@ -20,16 +22,20 @@ TOO_OLD = 24 * 3600.0
 """Seconds after its end at which a trouble that nobody has heard of is no longer told."""
 MOST_TROUBLES = 1000
 MOST_ISSUED = 4000
-OF_A_STANDBY = (ProbeName.READINESS, ProbeName.SETUP, ProbeName.REHEARSAL)
+OF_A_STANDBY = (ProbeName.READINESS, ProbeName.INSTANCE, ProbeName.SETUP, ProbeName.REHEARSAL)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One event, applied to what is known. `at`: its time, but not later than now."""
+    """One event, applied to what is known.
+
+    `stamp` is its time by its producer's clock, and `at` is its time by this machine's.
+    """
 
     known: Knowledge
     cluster: ClusterFile
     envelope: Envelope
+    stamp: float
     at: float
 
     def begin(self, fault: Fault, topic: str, *, together: float = TOGETHER) -> None:
@@ -129,10 +135,24 @@ def end_removed(known: Knowledge, cluster: ClusterFile, now: float) -> None:
         standby = gone is None and fault.probe in OF_A_STANDBY
         if standby and fault.group and fault.node not in cluster.groups[fault.group].nodes:
             gone = f"{fault.group} on {fault.node}"
+        gone = gone or _removed_part(fault, cluster)
         if gone is not None and now >= fault.since + REPEATED_WITHIN:
             end(known, cluster, fault, f"{gone} is no longer in the configuration", now)
             fault.matured = False  # only those who heard of it hear of its end
             known.absent.pop(gone, None)
+
+
+def _removed_part(fault: Fault, cluster: ClusterFile) -> str | None:
+    """Return the resource or check of a signal, if its group no longer has it."""
+    if not fault.name.startswith("resource/"):
+        return None
+    name = fault.name.split("/")[2]
+    resource = cluster.groups[fault.group].resources.get(name)
+    if resource is None:
+        return f"{fault.group}/{name}"
+    if fault.probe.startswith(CHECK_PROBES) and fault.probe not in checks.active(resource):
+        return f"the check {fault.probe} of {fault.group}/{name}"
+    return None
 
 
 def forget_ended(known: Knowledge) -> None:

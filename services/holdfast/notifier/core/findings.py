@@ -69,13 +69,16 @@ def signal(step: Step, data: HealthSignal) -> None:
             fault.doubted = None
         return
     shared = data.layer is not Layer.HARDWARE and family not in _OF_A_GROUP_ON_A_NODE
+    news = f"{data.probe if shared else name} {data.state}"
+    if family == ProbeName.CERTIFICATES and (kind == "resource" or rest.endswith("/files")):
+        news = f"{name} {data.instance}"  # each has a cure of its own, and each step is told
     fault = Fault(
         name=name,
         kind="signal",
         text=text,
         since=step.at,
         settle=_settle(step, data),
-        news=data.command or f"{data.probe if shared else name} {data.state}",
+        news=data.command or news,
         node=data.node,
         group=rest.partition("/")[0] if kind in ("group", "resource") else "",
         volume=rest if kind == "volume" else "",

@@ -4,6 +4,7 @@ Every notifier reads the same record, which holds the messages and acknowledgeme
 them know the same, and any one can go on where another has ended.
 """
 
+from holdfast.codes import Code
 from holdfast.config.model import ClusterFile
 from holdfast.events import Envelope, EventData, Health, event_name
 from holdfast.events.audit import read
@@ -34,7 +35,7 @@ from holdfast.events.system import (
     ServiceStarted,
     ServiceStopped,
 )
-from holdfast.notifier.core import alerts, faults, findings, outages
+from holdfast.notifier.core import alerts, faults, findings, outages, times
 from holdfast.notifier.core.faults import Step
 from holdfast.notifier.core.noise import RECOVERS_WITHIN
 from holdfast.notifier.core.troubles import Fault, Issued, Knowledge, Leader, seconds_of
@@ -54,8 +55,6 @@ NEWS = frozenset(
 )
 """Events that are told once, and have no end."""
 GATHER_NEWS = 5.0
-SKEW = 10.0
-"""Seconds by which the clocks of two leaders may differ."""
 _LEADERS_PROBES = (ProbeName.VOTE, ProbeName.MONITOR, ProbeName.REDUNDANCY)
 _LEADERS_VIEW = (NodeState, GroupState, VolumeState, IncidentOpened, IncidentUpdated, DecisionMade)
 
@@ -65,24 +64,29 @@ def learn(known: Knowledge, cluster: ClusterFile, envelope: Envelope, now: float
     data = read(envelope)
     if data is None:
         return
-    step = Step(known, cluster, envelope, min(now, seconds_of(envelope.time, now)))
-    if _outdated(step, data):
+    stamp = seconds_of(envelope.time, now)
+    step = Step(known, cluster, envelope, stamp, times.place(known, stamp, now))
+    if _outdated(step, data, now):
         return
     faults.expire(known, cluster, step.at)
     for part in (_groups, _hosts, _volumes, _plans, _messages, _news, alerts.follow):
         part(step, data)
 
 
-def _outdated(step: Step, data: EventData) -> bool:
-    """Whether this is the view of a deposed leader, which reaches the record when its host is back.
+def _outdated(step: Step, data: EventData, now: float) -> bool:
+    """Return whether this is the view of a deposed leader, recorded when its host is back.
 
-    One that was cut off took the others for lost, and nobody would report the end of that.
+    One that was cut off took the others for lost, and nobody would report the end of that. Terms
+    decide. An event that is plainly new counts anyway, in case the record lacks an election.
     """
     leader = step.known.leader
-    if leader is None or step.envelope.source == leader.source or step.at > leader.since + SKEW:
+    if leader is None or step.envelope.source == leader.source:
         return False
+    newer_by = step.at - leader.since if times.is_plausible(step.known, step.stamp, now) else -1.0
     if isinstance(data, LeaderElected):
-        return data.term < leader.term and step.at < leader.since
+        return data.term < leader.term and newer_by < 0
+    if newer_by > times.SKEW:
+        return False
     if isinstance(data, HealthSignal):
         return data.probe in _LEADERS_PROBES
     return isinstance(data, _LEADERS_VIEW)
@@ -108,13 +112,13 @@ def _groups(step: Step, data: EventData) -> None:
 def _hosts(step: Step, data: EventData) -> None:
     known, envelope = step.known, step.envelope
     match data:
-        case NodeState():
+        case NodeState(removed=False):
             findings.host(step, data)
         case NodeSuspected():
             step.alert(f"host/{data.node}")
         case HealthSignal():
             findings.signal(step, data)
-        case ServiceStopped() if not data.reason.startswith("failure"):
+        case ServiceStopped() if not Code.SERVICE_FAILED.applies(data.code, data.reason):
             known.stopped = [*{*known.stopped, envelope.subject}]
         case ServiceStarted():
             known.stopped = [one for one in known.stopped if one != envelope.subject]
@@ -186,9 +190,8 @@ def _messages(step: Step, data: EventData) -> None:
             reached = step.known.issued[data.about].reached.setdefault(data.channel, [])
             reached[:] = {*reached, *data.recipients}
         case IncidentAcknowledged() if data.key in step.known.troubles:
-            step.known.troubles[data.key].acknowledged = Acknowledgement(
-                operator=data.operator, reason=data.reason, until=data.until
-            )
+            given = Acknowledgement(operator=data.operator, reason=data.reason, until=data.until)
+            step.known.troubles[data.key].acknowledged = times.moved(given, step.at - step.stamp)
         case ChannelState(works=True):
             step.end(f"channel/{data.channel}", f"the channel {data.channel} works again")
         case ChannelState():

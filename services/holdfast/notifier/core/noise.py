@@ -13,6 +13,7 @@ _OF_AN_ABSENT_HOST = (
     ProbeName.VOTERS,
     ProbeName.MONITOR,
     ProbeName.READINESS,
+    ProbeName.INSTANCE,
 )
 
 
@@ -24,6 +25,8 @@ def matters(known: Knowledge, cluster: ClusterFile, fault: Fault, now: float) ->
         return False
     if fault.kind in ("outage", "news", "channel"):
         return True
+    if fault.kind == "copy" and fault.volume not in cluster.volumes:
+        return False  # `unprotect` has taken the volume apart
     if _told_elsewhere(known, cluster, fault):
         return False
     return bool(fault.command) or not (_planned(known, fault, now) or _follows(known, fault, now))

@@ -70,7 +70,7 @@ def chosen(configured: Iterable[str]) -> frozenset[str] | None:
         raise UnknownEvents(
             f"cannot be notified: {', '.join(wrong)}",
             place="[notifications] events",
-            cure=f"use names of docs/events.md, but none of {', '.join(sorted(OWN))}",
+            cure=f"use names of `holdfast manual events`, but none of {', '.join(sorted(OWN))}",
         )
     return names or None
 

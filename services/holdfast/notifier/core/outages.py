@@ -116,7 +116,7 @@ def _key(step: Step, data: IncidentOpened | IncidentUpdated) -> str:
     """The incident's key, unless it may have served before: receivers would drop the message."""
     made, known = moment(data.key), step.known
     used = data.key in known.troubles or any(one.key == data.key for one in known.issued.values())
-    recent = made is not None and step.at - made.timestamp() < TOO_OLD
+    recent = made is not None and step.stamp - made.timestamp() < TOO_OLD
     usable = recent and not used and data.key == step.envelope.correlationid
     return data.key if usable else step.envelope.id
 

@@ -49,6 +49,33 @@ def cut_off(key: str, place: str, problem: str) -> NoticeIssued:
     )
 
 
+def rescued(key: str, place: str, groups: list[str]) -> NoticeIssued:
+    """The message that takes the place of `cut_off` on a host that has rescued these groups."""
+    return NoticeIssued(
+        notice=notice_id(key, 0, "opened"),
+        key=key,
+        stage="opened",
+        severity="warning",
+        title=f"{place} runs {', '.join(groups)} outside of its cluster"[:LONGEST_LINE],
+        lines=["Nothing is checked, replicated or failed over until the cluster is rebuilt"],
+        advice="holdfast status",
+        direct=True,
+    )
+
+
+def rebuilt(key: str) -> NoticeIssued:
+    """The end of a trouble from before a rebuild, of which the new event log knows nothing."""
+    return NoticeIssued(
+        notice=notice_id(key, 0, "rebuilt"),
+        key=key,
+        stage="ended",
+        severity="info",
+        title="The cluster is rebuilt; whatever is still wrong is reported anew",
+        advice="holdfast status",
+        direct=True,
+    )
+
+
 def reconnected(key: str, place: str) -> NoticeIssued:
     """The end of `cut_off`."""
     return NoticeIssued(

@@ -1,7 +1,7 @@
 """What a notifier knows of the cluster's troubles. All of it follows from the record.
 
 A fault is one thing that is wrong. A trouble is the faults that people hear of together. Times are
-seconds since 1970.
+seconds since 1970 by this machine's clock; `times.py` must know each field that holds one.
 """
 
 from collections.abc import Iterator
@@ -11,9 +11,12 @@ from typing import Literal
 import msgspec
 
 from holdfast.events import Envelope
+from holdfast.timing import Clocks
 from holdfast.wire.notifier import Acknowledgement
 
 Kind = Literal["outage", "host", "signal", "copy", "blocked", "request", "channel", "news"]
+_LAST_TIME = 2.0**37
+"""Seconds since 1970 that are still a date."""
 
 
 class Outage(msgspec.Struct, kw_only=True):
@@ -146,6 +149,10 @@ class Knowledge(msgspec.Struct, kw_only=True):
 
     began: float
     """What ended before this is history, and is not told."""
+    clocks: Clocks | None = None
+    """The reading of the clocks with which all these times agree."""
+    read_at: float = 0.0
+    """Every event that the record had at this time has been read."""
     troubles: dict[str, Trouble] = {}
     issued: dict[str, Issued] = {}
     """By the event's id."""
@@ -187,4 +194,5 @@ def seconds_of(time: str, otherwise: float) -> float:
 
 def time_of(seconds: float) -> str:
     """Seconds since 1970 as an RFC 3339 time."""
-    return datetime.fromtimestamp(seconds, UTC).isoformat("T", "seconds").replace("+00:00", "Z")
+    date = datetime.fromtimestamp(min(max(0.0, seconds), _LAST_TIME), UTC)
+    return date.isoformat("T", "seconds").replace("+00:00", "Z")

@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
-from holdfast import clock
 from holdfast.channels.base import Channel, RecipientsRefused, SendFailed
 from holdfast.events import Envelope
 from holdfast.events.notices import NotificationPartlySent
@@ -15,11 +14,10 @@ from holdfast.events.system import ChannelState, NotificationFailed, Notificatio
 from holdfast.notifier.core.notifications import queue_of, retry_pause
 from holdfast.notifier.core.ordering import ONLY, ChannelQueues, Entry
 from holdfast.notifier.shell.delivered import Delivered
-from holdfast.timing import wall_seconds
 
 MAX_WAITING = 1000
 RETRY_FOR = 24 * 3600.0
-"""Seconds after an event for which its notification waits for a channel that does not take it."""
+"""Seconds for which this notifier tries a notification that a channel does not take."""
 FAILING_AFTER = 10.0
 """Seconds without a success after which a channel counts as failing."""
 REPORT_AGAIN_AFTER = 12 * 3600.0
@@ -27,11 +25,6 @@ _log = logging.getLogger("holdfast.notifier")
 
 Outcome = NotificationSent | NotificationPartlySent | NotificationFailed | ChannelState
 Report = Callable[[Outcome, Envelope], None]
-
-
-def age(envelope: Envelope) -> float:
-    """Seconds since the event, by the wall clocks of two machines: at least 0."""
-    return wall_seconds(envelope.time, clock.wall_time())
 
 
 @dataclass(eq=False, slots=True)
@@ -86,13 +79,11 @@ class Delivery:
         report: Report,
         *,
         wait: Callable[[int], float] = retry_pause,
-        age: Callable[[Envelope], float] = age,
         limit: int = MAX_WAITING,
     ) -> None:
-        """`wait`: seconds after the nth attempt failed. `age`: seconds since an event.
-        `limit`: how many may wait."""
+        """`wait`: seconds after the nth attempt failed. `limit`: how many may wait."""
         self._name, self._channel, self._delivered = name, channel, delivered
-        self._report, self._wait, self._age = report, wait, age
+        self._report, self._wait = report, wait
         self._waiting: ChannelQueues[Ticket] = ChannelQueues(limit)
         self._work = asyncio.Event()
         self._recipients = channel.recipients if isinstance(channel, ToRecipients) else [ONLY]
@@ -117,8 +108,7 @@ class Delivery:
                 self.works(envelope)  # the recipient that failed was taken off the list
             ticket.done()
             return
-        until = now + RETRY_FOR - self._age(envelope)
-        oldest = self._waiting.add(Entry(ticket, queue_of(envelope), until, owed))
+        oldest = self._waiting.add(Entry(ticket, queue_of(envelope), now + RETRY_FOR, owed))
         if oldest is not None:
             about = oldest.item.envelope
             if about.id not in self._delivered:
@@ -264,9 +254,7 @@ class Delivery:
             reason = "; ".join(dict.fromkeys(reasons.values()))
             waiting = len(self._waiting)
             _log.error("channel %s is failing: %s", self._name, reason)
-            state = ChannelState(
-                channel=self._name, works=False, reason=reason[:1000], waiting=waiting
-            )
+            state = ChannelState(channel=self._name, works=False, reason=reason, waiting=waiting)
             self._report_state(state, envelope)
 
     def _report_state(self, state: ChannelState, about: Envelope) -> None:
@@ -276,7 +264,7 @@ class Delivery:
     def _give_up(self, envelope: Envelope, attempts: int, reason: str) -> None:
         _log.error("channel %s did not get %s: %s", self._name, envelope.id, reason)
         failed = NotificationFailed(
-            channel=self._name, about=envelope.id, attempts=attempts, reason=reason[:1000]
+            channel=self._name, about=envelope.id, attempts=attempts, reason=reason
         )
         self._report(failed, envelope)
 

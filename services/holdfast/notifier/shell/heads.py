@@ -119,7 +119,7 @@ class HeadKeeper:
                 return await self._record_loss(request)
             return await self._heads(request)
         except HoldfastError as error:
-            return Refused(reason=str(error)[:1000])
+            return Refused(reason=str(error))
 
     async def _heads(self, request: HeadsRequest) -> Heads:
         rt = self._rt

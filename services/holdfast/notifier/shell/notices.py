@@ -6,7 +6,6 @@ A message is an event, so the consumer that all notifiers share keeps it until i
 import asyncio
 import contextlib
 import logging
-import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 
@@ -14,12 +13,15 @@ from holdfast import clock, ids
 from holdfast.bus.bus import BusError
 from holdfast.channels.base import ListChannel, NoticeChannel
 from holdfast.channels.notice import Notice
+from holdfast.errors import HoldfastError
 from holdfast.events import Draft, Envelope, decode_data
 from holdfast.events.fields import service_entity
 from holdfast.events.notices import NoticeIssued
 from holdfast.notifier.core import faults, own_notices, schedule
 from holdfast.notifier.shell.delivery import MAX_WAITING, Delivery, Ticket
 from holdfast.notifier.shell.record import Record
+from holdfast.rescue import files
+from holdfast.rescue.mark import MARK, Mark
 from holdfast.service import Runtime
 
 MAX_NOTICES = MAX_WAITING // 2
@@ -100,7 +102,7 @@ class Notices:
                     await self._wake.wait()
 
     def _issue(self, at_work: bool) -> None:
-        known, cluster, now = self._record.known, self._rt.cluster, time.time()
+        known, cluster, now = self._record.known, self._rt.cluster, self._record.now()
         faults.expire(known, cluster, now)
         faults.end_removed(known, cluster, now)
         if not self._deliveries:
@@ -151,23 +153,36 @@ class Notices:
             _log.warning(UNREAD, error.problem)
             self._unread_since = now
         # A cluster that is being installed has no record yet.
-        planned = not saved.stream or saved.known.in_maintenance("cluster", time.time())
+        planned = not saved.stream or saved.known.in_maintenance("cluster", self._record.now())
         lasts = now >= self._unread_since + CUT_OFF_AFTER
         if lasts and self._deliveries and not planned and not saved.cut_off:
             key = saved.cut_off = ids.uuid7()
-            await self._tell(own_notices.cut_off(key, self._rt.place, error.problem), key)
+            place, groups = self._rt.place, await asyncio.to_thread(self._rescued_groups)
+            if groups:
+                await self._tell(own_notices.rescued(key, place, groups), key)
+            else:
+                await self._tell(own_notices.cut_off(key, place, error.problem), key)
+
+    def _rescued_groups(self) -> list[str]:
+        with contextlib.suppress(HoldfastError):
+            if mark := files.load(self._rt.home.state / MARK, Mark):
+                return list(mark.running())
+        return []
 
     async def _read(self) -> None:
         saved, self._unread_since = self._record.saved, None
         if key := saved.cut_off:
             saved.cut_off = ""
             await self._tell(own_notices.reconnected(key, self._rt.place), ids.uuid7())
+        while saved.abandoned:
+            event = ids.uuid7()
+            await self._tell(own_notices.rebuilt(saved.abandoned.pop()), event, incident=event)
         await self._record.save_if_due()
 
-    async def _tell(self, data: NoticeIssued, event: str) -> None:
+    async def _tell(self, data: NoticeIssued, event: str, incident: str = "") -> None:
         entity = service_entity(self._rt.place, self._rt.service)
         envelope = self._rt.outbox.emit(
-            Draft(id=event, data=data, entity=entity, incident=data.key)
+            Draft(id=event, data=data, entity=entity, incident=incident or data.key)
         )
         self._record.saved.direct.append(envelope)
         await self._record.save()

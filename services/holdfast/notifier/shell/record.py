@@ -8,7 +8,6 @@ anywhere.
 import asyncio
 import base64
 import logging
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -17,11 +16,12 @@ import msgspec
 from holdfast import clock
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import StoreRefused
+from holdfast.bus.errors import BusUnavailable, StoreRefused
 from holdfast.bus.subjects import EVENT_STREAM
 from holdfast.config.model import ClusterFile
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.local.files import replace_durably
+from holdfast.notifier.core import times
 from holdfast.notifier.core.learning import learn
 from holdfast.notifier.core.troubles import Knowledge
 from holdfast.notifier.shell.delivered import MemoryLost
@@ -50,14 +50,20 @@ class Saved(msgspec.Struct, kw_only=True):
     """The key of the message that the record cannot be read, until its end is told."""
     direct: list[Envelope] = []
     """Messages that do not go through the record, until every channel is done with them."""
+    rebuilt_at: int = 0
+    """The epoch of the rebuild from which the stream stems."""
+    abandoned: list[str] = []
+    """The keys of the messages from before that rebuild, until their end is told."""
 
 
 class Record:
     """The event stream, as far as this notifier has read it."""
 
-    def __init__(self, bus: Bus, path: Path, cluster: Callable[[], ClusterFile]) -> None:
+    def __init__(
+        self, bus: Bus, path: Path, cluster: Callable[[], ClusterFile], rebuilt_at: int = 0
+    ) -> None:
         self._bus, self._path, self._cluster = bus, path, cluster
-        self.saved = _load(path)
+        self.saved = _load(path, rebuilt_at)
         self._reading, self._writing = asyncio.Lock(), asyncio.Lock()
         self._written: int | None = None
         self._write_at = 0.0
@@ -68,13 +74,25 @@ class Record:
         """What follows from the events that were read."""
         return self.saved.known
 
+    def leader(self) -> str:
+        """Return the source of the decider that was elected last; empty if none is known."""
+        return self.known.leader.source if self.known.leader else ""
+
+    def now(self) -> float:
+        """Return the time with which those in `known` may be compared, until the next `await`."""
+        return times.follow(self.known, clock.read())
+
     async def catch_up(self) -> None:
         """Read every event that was stored before this call. Raises a BusError."""
         async with self._reading:
-            saved = self.saved
+            saved, asked = self.saved, clock.monotonic()
             info = await jetstream.api(
                 self._bus, f"STREAM.INFO.{EVENT_STREAM}", {}, timeout=TIMEOUT
             )
+            if info.get("cluster", {}).get("replicas") and not info["cluster"].get("leader"):
+                # A server without a majority still answers, from a replica that gets no events.
+                cure = "bring a majority of the voters back"
+                raise BusUnavailable("it has no leader", place=EVENT_STREAM, cure=cure)
             first, last = info["state"]["first_seq"], info["state"]["last_seq"]
             if saved.stream != info["created"]:
                 saved.stream, saved.position = info["created"], max(0, last - MOST_AT_FIRST)
@@ -89,11 +107,12 @@ class Record:
                     if isinstance(found, BaseException):
                         raise found
                     if found is not None:
-                        learn(saved.known, self._cluster(), found, time.time())
+                        learn(saved.known, self._cluster(), found, self.now())
                         self._kept[saved.stream, saved.position + 1] = found
                         if len(self._kept) > MOST_KEPT:
                             del self._kept[next(iter(self._kept))]
                     saved.position += 1
+            saved.known.read_at = self.now() - (clock.monotonic() - asked)
 
     async def again(self, stream: str, number: int) -> Envelope | None:
         """As `get`, but once from memory if `catch_up` has just read the event."""
@@ -133,11 +152,25 @@ class Record:
         return None
 
 
-def _load(path: Path) -> Saved:
+class _Stamp(msgspec.Struct):
+    rebuilt_at: int | None = None
+    """None in the file of an earlier version, which no rebuild has left in place."""
+
+
+def _load(path: Path, rebuilt_at: int) -> Saved:
+    now = clock.read()
+    known = Knowledge(began=now.wall - LOOK_BACK.total_seconds(), clocks=now)
+    fresh = Saved(known=known, rebuilt_at=rebuilt_at)
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Saved)
+        content = path.read_bytes()
+        saved = msgspec.json.decode(content, type=Saved)
+        if msgspec.json.decode(content, type=_Stamp).rebuilt_at in (None, rebuilt_at):
+            saved.rebuilt_at = rebuilt_at
+            return saved
+        told = [key for key, trouble in saved.known.troubles.items() if trouble.told]
+        fresh.abandoned = [*saved.abandoned, *told, *filter(None, [saved.cut_off])]
     except FileNotFoundError:
         pass
     except (OSError, ValueError, msgspec.DecodeError) as error:
         _log.warning("%s cannot be used, so the record is read again: %s", path, error)
-    return Saved(known=Knowledge(began=time.time() - LOOK_BACK.total_seconds()))
+    return fresh

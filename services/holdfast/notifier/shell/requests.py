@@ -1,7 +1,6 @@
 """Answers operators: the open troubles, an acknowledgement, and the test of a channel."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -70,7 +69,7 @@ class Requests:
             if isinstance(request, TroublesRequest):
                 return None  # another notifier may know
             return Refused(reason="the record of events cannot be read now", transient=True)
-        troubles = schedule.open_troubles(self._record.known, self._rt.cluster, time.time())
+        troubles = schedule.open_troubles(self._record.known, self._rt.cluster, self._record.now())
         if isinstance(request, AcknowledgeRequest):
             return await self._acknowledge(request, troubles)
         reply = TroublesReply(place=self._rt.place, troubles=troubles)
@@ -91,7 +90,7 @@ class Requests:
         given = Acknowledgement(
             operator=request.operator,
             reason=request.reason,
-            until=time_of(time.time() + request.seconds),
+            until=time_of(self._record.now() + request.seconds),
         )
         data = IncidentAcknowledged(
             key=trouble.key, proof=request.proof, **msgspec.structs.asdict(given)
@@ -99,7 +98,7 @@ class Requests:
         try:
             self._rt.emit(data, entity=trouble.entity, incident=trouble.incident, cause=trouble.key)
         except SpoolError as error:
-            return Refused(reason=f"the notifier cannot record it: {error.problem}"[:1000])
+            return Refused(reason=f"the notifier cannot record it: {error.problem}")
         if not await self._rt.outbox.flush(WITHIN):
             reason = "it is not in the record yet, and takes effect when it is"
             return Refused(reason=reason, transient=True)
@@ -120,7 +119,7 @@ class Requests:
             answer = f"the notifier cannot record the test: {error.problem}"
         except TimeoutError:
             answer = f"no answer within {WITHIN:g} s"
-        return ChannelTestReply(place=self._rt.place, accepted=accepted, answer=answer[:1000])
+        return ChannelTestReply(place=self._rt.place, accepted=accepted, answer=answer)
 
     async def _send_test(self, opened: Opened, request: ChannelTestRequest) -> str:
         """Once, and past the channel's queue. A channel for events gets the request's event."""

@@ -33,15 +33,16 @@ _log = logging.getLogger("holdfast.notifier")
 
 
 class Takeover:
-    """Both sides of it, for the notifier at `place`."""
+    """Both sides of it, for the notifier at `place`. `leader` returns the leader's source."""
 
-    def __init__(self, bus: Bus, place: str) -> None:
-        self._bus, self._place = bus, place
+    def __init__(self, bus: Bus, place: str, leader: Callable[[], str]) -> None:
+        self._bus, self._place, self._leader = bus, place, leader
         self.ask_again: Callable[[], None] = lambda: None
         """Called when this notifier's request for events was lost with the consumer's leader."""
         self._pin = ""
         self._pinned = asyncio.Event()
-        self._suspected: set[str] = set()
+        self._suspected: dict[str, str | None] = {}
+        """By host, the source of a suspicion that looks old, or None for a recent one."""
         self._suspicion = asyncio.Event()
         self._watch_until = 0.0
 
@@ -96,21 +97,24 @@ class Takeover:
         self._suspected.clear()
 
     def _heard(self, envelope: Envelope) -> None:
-        """An old suspicion is that of a decider that was cut off, and records it only now."""
+        """Note a suspicion. An old one is from a decider that was cut off, and counts only if
+        that decider leads: then its clock is merely behind."""
         try:
             data = decode_data(envelope)
         except MalformedEvent:
             return  # the intake reports it
         recent = wall_seconds(envelope.time, clock.wall_time()) < STAND_BY
-        if isinstance(data, NodeSuspected) and data.node != self._place and recent:
-            self._suspected.add(data.node)
+        if isinstance(data, NodeSuspected) and data.node != self._place:
+            if recent or data.node not in self._suspected:
+                self._suspected[data.node] = None if recent else envelope.source
             self._watch_until = clock.monotonic() + STAND_BY
             self._suspicion.set()
 
     async def _resume(self, info: ConsumerInfo) -> None:
         """Have the events fetched that wait: take over from a suspected host, or ask again."""
         place, _, pin = (info.config.metadata or {}).get(WORKER, "").partition(" ")
-        if place in self._suspected and pin == _pin_of(info):
+        suspected = place in self._suspected and self._suspected[place] in (None, self._leader())
+        if suspected and pin == _pin_of(info):
             _log.warning("%s is suspected, and its notifier fetches nothing: taking over", place)
             await self._give_back(info)
         if not info.num_waiting:

@@ -8,11 +8,12 @@ import math
 
 from msgspec import UNSET, UnsetType
 
+from holdfast.codes import Code
 from holdfast.config.model import VolumeResource
 from holdfast.diagnosis import Cause, Diagnosis, Response, concerning, diagnose
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
-from holdfast.probes import ASKS_FOR_RESTART, ProbeName
+from holdfast.probes import ProbeName
 from holdfast.recovery.core import escalation, restart
 from holdfast.recovery.core.messages import ChecksPassed, SignalReceived
 from holdfast.recovery.core.plan import GroupPlan
@@ -74,7 +75,8 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
     signal, plan = received.signal, step.plan
     due = restart_at(plan, step.state, resource, received)
     restarts = step.now >= due
-    if restarts and signal.probe == ProbeName.FOLDERS and signal.reason.endswith(ASKS_FOR_RESTART):
+    asked = Code.RESTART_ASKED.applies(signal.code, signal.reason)
+    if restarts and signal.probe == ProbeName.FOLDERS and asked:
         step.set_resource(resource, handled=signal.event)
         rule = Rule.PLANNED_RESTART
         restart.recover(step, resource, signal.event, signal.incident, step.now, rule=rule)

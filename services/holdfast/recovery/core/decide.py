@@ -5,6 +5,9 @@ order or the end of the lease replaces the job. What runs is known from the reso
 never from the job.
 """
 
+from msgspec import UNSET
+
+from holdfast.codes import Code
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import Mint
@@ -38,7 +41,6 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Job, Shutdown
 from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
-from holdfast.wire.pulses import LEASE_PASSED
 
 RUNNING = ("active", "recovering")
 MIGRATION_ORDERED_WITHIN = 20.0
@@ -178,8 +180,10 @@ def _end_all(step: Step, event: LeaseEnded | ShutdownBegan | Shutdown) -> None:
         arrivals.discard(step, event.reason)
         return
     stopping = state.work is not None and state.work.kind in ("stop", "lease", "confirm")
+    code = event.code if isinstance(event, LeaseEnded) else UNSET
     if stopping:
-        if event.reason == state.reason == LEASE_PASSED:  # the stop began before this was recorded
+        # Such a stop began before the end of the lease was recorded.
+        if code == Code.LEASE_PASSED and Code.LEASE_PASSED.applies(state.code, state.reason):
             step.set_job(root=event.event, last=event.event, incident=event.incident)
             step.set(event=event.event, incident=event.incident)
         jobs.probe_now(step)
@@ -198,6 +202,7 @@ def _end_all(step: Step, event: LeaseEnded | ShutdownBegan | Shutdown) -> None:
             incident=event.incident,
             began=step.now,
             reason=event.reason,
+            code=code,
         ),
         phase="stopping",
     )

@@ -54,7 +54,7 @@ def start_failed(step: Step, action: Action, done: ActionDone, event: str) -> bo
     assert guest is not None
     own = job.kind == "recover" and job.resource == name
     if own and done.postponed and step.now - job.began < step.plan.restart_after:
-        step.set_job(reason=f"{name} failed, and its recovery waits: {done.reason}"[:1000])
+        step.set_job(reason=f"{name} failed, and its recovery waits: {done.reason}")
         jobs.run_action(step)
         return False
     known = step.state.resource(name)

@@ -1,5 +1,8 @@
 """A group's job: building its list of actions, running the next one, and ending the job."""
 
+from msgspec import UNSET
+
+from holdfast.codes import SentCode
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import Action, GroupState, Job, Phase
 from holdfast.recovery.core.step import Step
@@ -27,6 +30,7 @@ def begin(step: Step, job: Job, *, phase: Phase) -> None:
         action=0,
         phase=phase,
         reason=job.reason,
+        code=job.code,
         event=job.last,
         incident=job.incident,
     )
@@ -111,6 +115,8 @@ def probe_now(step: Step) -> None:
         run_action(step)
 
 
-def settle(step: Step, phase: Phase, *, event: str | None, reason: str = "") -> None:
+def settle(
+    step: Step, phase: Phase, *, event: str | None, reason: str = "", code: SentCode = UNSET
+) -> None:
     """End the job in progress, and leave the group in `phase`."""
-    step.set(work=None, action=0, phase=phase, event=event, reason=reason, shutdown=None)
+    step.set(work=None, action=0, phase=phase, event=event, reason=reason, code=code, shutdown=None)

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from holdfast.codes import SentCode
 from holdfast.events import Draft
 from holdfast.kinds.base import RunAction
 from holdfast.kinds.base import Spawned as Spawned
@@ -102,6 +103,7 @@ class LeaseEnded(msgspec.Struct, frozen=True):
     event: str
     incident: str
     reason: str
+    code: SentCode = msgspec.UNSET
 
 
 class ShutdownBegan(msgspec.Struct, frozen=True):

@@ -276,6 +276,4 @@ def _cannot_migrate(step: Step, *, ran: bool) -> str:
     plan = step.plan
     if plan.live_guest is None:
         return f"by the cluster file of {plan.node}, no guest of {plan.group} migrates live"
-    return (
-        "" if ran else f"the group is {step.state.phase} on {plan.node}: {step.state.reason}"[:1000]
-    )
+    return "" if ran else f"the group is {step.state.phase} on {plan.node}: {step.state.reason}"

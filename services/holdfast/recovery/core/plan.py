@@ -6,7 +6,15 @@ from typing import Literal
 
 from holdfast.config import moving, ordering
 from holdfast.config.addressing import resources_on
-from holdfast.config.model import ClusterFile, ProcessCheck, Resource, Thresholds, VolumeResource
+from holdfast.config.comparison import same
+from holdfast.config.model import (
+    ClusterFile,
+    Followed,
+    ProcessCheck,
+    Resource,
+    Thresholds,
+    VolumeResource,
+)
 from holdfast.config.volume_check import devices
 from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
 from holdfast.structs import replace
@@ -50,6 +58,7 @@ class GroupPlan:
     slow_disk_restart_after: float = Thresholds().slow_disk_lasts()
     may_use: tuple[str, ...] = ()
     """The groups whose data it may use: those that it requires, or runs together with."""
+    follows: Followed | None = None
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -134,6 +143,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             storage=tuple(moving.storage(cluster, name, node)),
             slow_disk_restart_after=cluster.monitor.slow_disk_lasts(),
             may_use=(*group.requires, *group.together_with),
+            follows=group.follows or None,
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -152,7 +162,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         former={
             name: config
             for name, config in left.items()
-            if name in plan.resources and config.ending() != plan.resources[name].ending()
+            if name in plan.resources and not same(config.ending(), plan.resources[name].ending())
         },
         disks=plan.disks,
         shares_machine=plan.shares_machine,
@@ -163,6 +173,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         storage=plan.storage,
         slow_disk_restart_after=plan.slow_disk_restart_after,
         may_use=plan.may_use,
+        follows=plan.follows,
     )
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from holdfast.codes import Code, SentCode
 from holdfast.config.rehearsing import calm_time
 from holdfast.recovery.core.state import Phase
 from holdfast.structs import replace
@@ -29,6 +30,13 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     """Scheduled attempts since the last pass or failure."""
     first_try: float = 0.0
     last_try: float = 0.0
+    code: SentCode = msgspec.UNSET
+    """What `last.overdue` says."""
+
+    @property
+    def not_repeatable(self) -> bool:
+        """Whether the last pass was followed by a rehearsal that could not be carried out."""
+        return Code.NOT_REPEATABLE.applies(self.code, self.last.overdue)
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True):
@@ -100,6 +108,19 @@ def is_due(history: History, every: float, now: float, up_for: float) -> bool:
     return not (history.tries and 0 <= now - history.last_try < pause)
 
 
+def moved(history: History, step: float) -> History:
+    """Return the history with its times corrected for a step of the wall clock."""
+    last = history.last
+    return replace(
+        history,
+        last=replace(
+            last, at=last.at and last.at + step, passed_at=last.passed_at and last.passed_at + step
+        ),
+        first_try=history.first_try and history.first_try + step,
+        last_try=history.last_try and history.last_try + step,
+    )
+
+
 def tried(history: History, now: float) -> History:
     """A scheduled attempt begins. It counts at once, since it may end in a crash."""
     first = history.first_try if history.tries else now
@@ -133,9 +154,10 @@ def finished(
     if result.outcome in ("passed", "failed"):
         return History(last=last)
     long = history.tries > 0 and now - history.first_try >= min(every, DAY)
-    overdue = last.overdue if last.overdue.startswith(NO_LONGER) else reason * long
+    overdue = last.overdue if history.not_repeatable else reason * long
     if (last.outcome, result.outcome) == ("passed", "cannot") and event is not None:
         overdue = head(NO_LONGER + reason, LONGEST_REASON)
+        history = replace(history, code=Code.NOT_REPEATABLE)
     return replace(history, last=replace(last, overdue=overdue))
 
 
@@ -150,7 +172,7 @@ def standing(history: History, every: float, *, running: bool) -> Standing | Non
     last = history.last
     if not (last.outcome or every or running):
         return None
-    overdue = last.overdue if every or last.overdue.startswith(NO_LONGER) else ""
+    overdue = last.overdue if every or history.not_repeatable else ""
     return replace(last, running=running, every=every, overdue=overdue)
 
 

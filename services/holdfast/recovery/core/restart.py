@@ -97,7 +97,7 @@ def recover(
     rules = step.plan.resources[resource].recovery
     verdict = judge(rules, step.state.resource(resource).attempts, step.now)
     if isinstance(verdict, Escalate):
-        reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
+        reason = f"{verdict.reason}; {ended}" if ended else verdict.reason
         escalate(step, job, cause=cause, reason=reason, phase="failed")
         return
     attempt(step, job, replace(verdict, rule=rule), ended)

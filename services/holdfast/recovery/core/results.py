@@ -1,5 +1,8 @@
 """The result of an action: the job continues, succeeds, fails or is retried."""
 
+from msgspec import UNSET
+
+from holdfast.codes import Code
 from holdfast.events import Health, Layer
 from holdfast.events.hands import (
     GroupStarted,
@@ -23,7 +26,6 @@ from holdfast.wire.pulses import Kill
 
 REPORTED_RETRIES = 6
 """So many failed retries are events; later ones are seen in the report alone."""
-NEW_BOOT = "a new boot: finding out whether anything still runs"
 RETRY_FIRST, RETRY_LONGEST = 1.0, 60.0
 """Seconds before a stop that nobody repeats is tried again: doubled each time, but for ever, for
 whoever repairs the cause must not have to know that somebody waits for it."""
@@ -47,7 +49,7 @@ def finish(step: Step) -> None:
         case "lease" | "confirm":
             # A probe that found nothing, at a group never ordered here, is not worth an event.
             event = _group_stopped(step, job) if job.root else None
-            jobs.settle(step, "stopped", event=event, reason=job.reason)
+            jobs.settle(step, "stopped", event=event, reason=job.reason, code=job.code)
             if step.state.order is not None and step.state.order.action == "stop":
                 step.set_order(done=True, error="", event=event)
         case "receive":
@@ -67,7 +69,7 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         step.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
     elif action.verb in ("start", "stop"):
         step.set_resource(action.resource, state="unknown")
-    message = f"{action.verb} of {action.resource} failed: {reason}"[:1000]
+    message = f"{action.verb} of {action.resource} failed: {reason}"
     if job.kind in jobs.UNORDERED and job.attempt >= REPORTED_RETRIES:
         _retry_later(step, job, step.state.event, message)
         return
@@ -107,15 +109,13 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         step.set_order(done=True, error=message, event=event)
     elif action.verb == "stop":
         rule = Rule.STOP_FAILED
-        restart.escalate(
-            step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="unknown"
-        )
+        restart.escalate(step, job, cause=event, reason=f"{rule}: {message}", phase="unknown")
     elif done.storage and step.now >= causes.restart_at(step.plan, step.state, *done.storage):
         causes.respond(step, *done.storage)
     elif done.slow:
         # To begin anew takes as long again. Where no node is better, the decider gives it more.
         rule = Rule.START_TOO_SLOW
-        restart.escalate(step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="failed")
+        restart.escalate(step, job, cause=event, reason=f"{rule}: {message}", phase="failed")
     else:
         # What fails on the host uses the guest's attempts, not the steps of a service in it.
         again = step.plan.guest_of(job.resource) or job.resource
@@ -153,7 +153,7 @@ def _retry_later(step: Step, job: Job, event: str | None, message: str) -> None:
     step.set_job(attempt=job.attempt + 1, not_before=step.now + pause)
     step.set(action=0)
     if job.kind != "discard":  # a paused guest that cannot write does not run
-        step.set(phase="unknown", reason=message, event=event)
+        step.set(phase="unknown", reason=message, code=UNSET, event=event)
 
 
 def _verified(step: Step, job: Job) -> str:
@@ -180,11 +180,12 @@ def _recovered(step: Step, job: Job) -> str:
 
 
 def _group_stopped(step: Step, job: Job) -> str:
+    new_boot = Code.NEW_BOOT.applies(job.code, job.reason)
     data = GroupStopped(
         group=step.plan.group,
         node=step.plan.node,
         epoch=step.state.epoch,
-        confirmed=job.kind == "confirm" and (job.last == job.root or job.reason == NEW_BOOT),
+        confirmed=job.kind == "confirm" and (job.last == job.root or new_boot),
         killed=list(job.killed),
         took=step.now - job.began,
     )

@@ -1,5 +1,8 @@
 """Resuming a group from the journal: adopt its resources, continue its job, or stop them."""
 
+from msgspec import UNSET
+
+from holdfast.codes import Code, SentCode
 from holdfast.events import Health, Layer
 from holdfast.events.hands import ResourceStarted
 from holdfast.events.health import HealthSignal
@@ -10,7 +13,10 @@ from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import Action, Job, ResourceState
 from holdfast.recovery.core.step import Step
-from holdfast.wire.pulses import LEASE_PASSED
+
+NEW_BOOT = "a new boot: finding out whether anything still runs"
+LEASE_PASSED = "the lease ran out while the recovery service was away"
+"""The reason of a group that recovery stops right after its own restart."""
 
 _ENDING = ("stop", "discard", "migrate")
 ADDED = "the cluster file has new resources for it: checking whether they run"
@@ -49,11 +55,11 @@ def resume(step: Step, resumed: Resumed) -> None:
         step.set_order(not_after=0.0)
         if state.event and state.work is None:
             _begin_incident(step)
-        confirm(step, results.NEW_BOOT)
+        confirm(step, NEW_BOOT, Code.NEW_BOOT)
     elif resumed.adopt:
         _adopt(step, resumed, unseen)
     elif state.work is not None or not step.state.all_stopped():
-        confirm(step, LEASE_PASSED)
+        confirm(step, LEASE_PASSED, Code.LEASE_PASSED)
 
 
 def _begin_incident(step: Step) -> None:
@@ -65,7 +71,7 @@ def _begin_incident(step: Step) -> None:
         probe=ProbeName.RESOURCE,
         state=Health.OK,
         previous=Health.UNKNOWN,
-        reason=results.NEW_BOOT,
+        reason=NEW_BOOT,
     )
     event = step.emit(signal, incident=None, cause=None)
     step.set(incident=event, event=event)
@@ -139,7 +145,7 @@ def _planned(plan: GroupPlan, job: Job) -> tuple[Action, ...]:
     )
 
 
-def confirm(step: Step, reason: str) -> None:
+def confirm(step: Step, reason: str, code: SentCode = UNSET) -> None:
     """Probe each resource, and stop what runs: without a lasting lease it is not ours."""
     state = step.state
     known = state.event or ""
@@ -156,6 +162,7 @@ def confirm(step: Step, reason: str) -> None:
             incident=state.incident or "",
             began=step.now,
             reason=reason,
+            code=code,
         ),
         phase="unknown",
     )

@@ -4,6 +4,7 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.codes import SentCode
 from holdfast.kinds.base import ResourceState, Verb
 from holdfast.wire.pulses import Diagnosed, Kill, SignalSummary
 
@@ -88,6 +89,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     resource: str = ""
     attempt: int = 0
     reason: str = ""
+    code: SentCode = msgspec.UNSET
     ran: bool = False
     """All of it was well when it was ordered to stop, and no guest has left since."""
     killed: tuple[str, ...] = ()
@@ -141,6 +143,7 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     epoch: int = 0
     phase: Phase = "unknown"
     reason: str = ""
+    code: SentCode = msgspec.UNSET
     event: str | None = None
     """The event that explains `phase`."""
     incident: str | None = None

@@ -6,6 +6,7 @@ interfaces with the node's names, addresses and default routes that lead nowhere
 
 import contextlib
 import os
+import re
 import resource
 import signal
 import sys
@@ -115,6 +116,14 @@ def _mount_proc(proc: Path, settings: dict[str, str]) -> None:
     for name, value in settings.items():
         with contextlib.suppress(OSError):
             (proc / "sys" / name).write_text(value)
+
+
+def devices_left_out(messages: str) -> list[str]:
+    """Return the devices of this node that the messages name, and that a sandbox does not have."""
+    named = dict.fromkeys(re.findall(r"/dev/([\w/-]*\w)", messages))
+    kept = (*_DEVICES, *_LINKS, "pts", "shm")
+    paths = (Path("/dev", name) for name in named if name.partition("/")[0] not in kept)
+    return [str(path) for path in paths if path.is_char_device() or path.is_block_device()]
 
 
 def _mount_devices(plan: Plan) -> None:

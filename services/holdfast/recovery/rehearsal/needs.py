@@ -11,11 +11,13 @@ from holdfast.config.model import ClusterFile, Resource, VolumeResource
 from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import ReplicatedVolume
 from holdfast.kinds import rehearsing
+from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.ocf.section import OcfResource
+from holdfast.kinds.ocf.times import timed
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import cgroup, image
 from holdfast.recovery.behaviour import is_service
@@ -35,9 +37,15 @@ _OF_THE_KERNEL = (
 
 
 def resources(cluster: ClusterFile, group: str, node: str) -> dict[str, Resource]:
-    """As they are on the node, in starting order."""
+    """Return the group's resources as they are on the node, in starting order.
+
+    Addresses lose their `routed_by`, because a rehearsal claims nothing at a provider.
+    """
     found = resources_on(cluster.groups[group], node)
-    return {name: found[name].on_node(node) for name in starting_order(found)}
+    found |= {
+        name: one.unrouted() for name, one in found.items() if isinstance(one, AddressResource)
+    }
+    return {name: timed(found[name].on_node(node)) for name in starting_order(found)}
 
 
 def kind_of(config: Resource) -> str:

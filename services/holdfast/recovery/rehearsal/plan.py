@@ -128,6 +128,8 @@ class Examination(msgspec.Struct, frozen=True, kw_only=True):
     since: float
     production: list[Behaviour] = []
     """`named` has only what this node's configuration does not name."""
+    keeps_name: bool = False
+    """A resource has a `host_name`, so nothing may be named after this node."""
 
 
 class Traces(msgspec.Struct, frozen=True, kw_only=True):

@@ -10,6 +10,7 @@ from holdfast.config import moving
 from holdfast.config.check import secret_files
 from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.config.volumes import ReplicatedVolume
+from holdfast.kinds.address import routing
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.filesystem import task
 from holdfast.kinds.filesystem.section import FilesystemResource
@@ -81,11 +82,14 @@ def _mounted(name: str, config: Resource) -> Mounted | None:
 
 
 def _private(cluster: ClusterFile, node: str) -> list[str]:
-    """The keys of the bus and of the fence devices, and the node's copies of volumes."""
+    """The keys of the bus, the fence devices and the clouds, and the node's copies of volumes."""
     fences = [file for _, file in secret_files(cluster)]
+    sections = (one for group in cluster.groups.values() for one in group.resources.values())
+    routed = (one.routed_by for one in sections if isinstance(one, AddressResource))
+    providers = [routing.options(command).get("secret_file") for command in routed if command]
     copies = [
         one.members[node].path
         for one in cluster.volumes.values()
         if isinstance(one, ReplicatedVolume) and node in one.members
     ]
-    return [*_OF_THE_INSTALLATION, COPIES, *fences, *copies]
+    return [*_OF_THE_INSTALLATION, COPIES, *fences, *filter(None, providers), *copies]

@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast import checks, clock
+from holdfast.codes import Coded
 from holdfast.config import moving
 from holdfast.config.model import ClusterFile
 from holdfast.kinds import rehearsing
@@ -22,7 +23,7 @@ from holdfast.local import programs
 from holdfast.local.environment import clean_environment
 from holdfast.local.mounts import within
 from holdfast.recovery import behaviour
-from holdfast.recovery.rehearsal import needs, verdict
+from holdfast.recovery.rehearsal import isolation, needs, verdict
 from holdfast.recovery.rehearsal.plan import Cannot, Examination, Plan, Reply, Request, Traces, Verb
 from holdfast.recovery.rehearsal.sandbox import PROGRAM, Sandbox
 from holdfast.recovery.rehearsal.slice import Slice
@@ -112,7 +113,9 @@ class Steps:
             result = Result(outcome="cannot", reason=f"the sandbox cannot be built: {error}")
         if fault := await self._own_fault(passed=result.outcome == "passed"):
             result = replace(result, outcome="cannot", reason=str(fault), cure=fault.cure)
-        return replace(result, untried=list(dict.fromkeys(self._untried)), ran=self._passed.ran)
+        untried = list(dict.fromkeys(map(str, self._untried)))
+        code = next((text.code for text in self._untried if isinstance(text, Coded)), result.code)
+        return replace(result, untried=untried, code=code, ran=self._passed.ran)
 
     async def _build(self) -> None:
         self._progress("build the sandbox")
@@ -215,7 +218,7 @@ class Steps:
         while (reply := await self._ask("compare", name, within=needs.PATIENCE)).problem:
             await self._require_alive(name)
             if clock.monotonic() > deadline:
-                raise Failed(name, f"{name} {reply.problem}")
+                raise verdict.Differs(name, f"{name} {reply.problem}", cure=verdict.SAME_FILES)
             await asyncio.sleep(COMPARE_EVERY)
         self._untried += reply.lines
         if (reply := await self._ask("named", name, within=needs.PATIENCE)).problem:
@@ -257,7 +260,9 @@ class Steps:
         own = [
             claim.name for one in mounted for claim in one.claims() if claim.type == "mountpoint"
         ]
-        return verdict.failure(error, log, cure, self._node, self._others, self._lacking, own)
+        devices = isolation.devices_left_out("\n".join([error.detail, *log]))
+        lacking = self._lacking
+        return verdict.failure(error, log, cure, self._node, self._others, lacking, own, devices)
 
     async def _own_fault(self, *, passed: bool) -> Cannot | None:
         """What went wrong with the rehearsal itself, so that its result says nothing."""
@@ -277,8 +282,9 @@ class Steps:
 
     async def _examine(self, verb: str, since: float) -> Traces:
         production = list(self._production.values())
+        keeps_name = any(getattr(config, "host_name", "") for config in self._resources.values())
         given = msgspec.json.encode(
-            Examination(plan=self._plan, since=since, production=production)
+            Examination(plan=self._plan, since=since, production=production, keeps_name=keeps_name)
         )
         ended = await programs.run(
             [*PROGRAM, verb], needs.EXAMINE_WITHIN, clean_environment(), given=given, merged=False

@@ -8,13 +8,14 @@ import stat
 import time
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from itertools import chain, groupby
 from pathlib import Path
 
 from holdfast import clock
 from holdfast.kinds.folders.task import printable
 from holdfast.local import child_log, proctable
 from holdfast.local.mounts import within
+from holdfast.local.written import is_named_after, nature_of_file
 from holdfast.recovery.rehearsal import tree
 from holdfast.recovery.rehearsal.plan import Examination, Plan, Traces
 from holdfast.recovery.rehearsal.slice import Slice
@@ -22,7 +23,7 @@ from holdfast.wire.behaviour import Behaviour
 
 MOST_LINES, MOST_LOGS, TAIL = 20, 3, 8192
 SEARCH_WITHIN = 20.0
-_NO_DATA = ("/etc", "/usr", "/lib", "/var/cache", "/var/lib/dpkg", "/var/lib/systemd")
+_SOFTWARE = ("/etc", "/usr", "/lib")
 
 
 def use(asked: Examination) -> Traces:
@@ -35,9 +36,9 @@ def use(asked: Examination) -> Traces:
     plan, deadline = asked.plan, clock.monotonic() + SEARCH_WITHIN
     written = {
         path: about.st_size
-        for path, _, about in _written(asked)
-        if not (_is_log(path) or path.endswith((".pid", ".lock")))
-        and not any(within(path, folder) for folder in _NO_DATA)
+        for path, copy, about in _written(asked)
+        if nature_of_file(path, copy) == "data"
+        and not any(within(path, folder) for folder in _SOFTWARE)
     }
     names, namesakes = set(map(os.path.basename, written)), set[str]()
 
@@ -60,7 +61,11 @@ def use(asked: Examination) -> Traces:
             data[os.path.dirname(path)] += size
     largest = max(data, key=data.__getitem__, default="")
     elsewhere = min((up for up in data if within(largest, up)), default="")
-    unlike = (found for one in asked.production for found in _unlike(asked, one, written))
+    unlike = (
+        found
+        for production in asked.production
+        for found in chain(_unlike(asked, production, written), _misnamed(asked, production))
+    )
     with contextlib.suppress(TimeoutError):
         return Traces(used=used, elsewhere=elsewhere, unlike=printable(next(unlike, "")))
     return Traces(used=used, elsewhere=elsewhere)
@@ -110,18 +115,39 @@ def _unlike(asked: Examination, production: Behaviour, written: Iterable[str]) -
         yield f"the service does not use {path}, which only the owner's configuration names"
 
 
+def _misnamed(asked: Examination, production: Behaviour) -> Iterator[str]:
+    """Yield a sentence for data that the service has named after this node, where it has the same
+    under production's name. Raises TimeoutError."""
+    theirs, ours = (one.partition(".")[0] for one in (production.host_name, socket.gethostname()))
+    deadline = clock.monotonic() + SEARCH_WITHIN / 4
+    for _, point in _volumes(asked.plan) if asked.keeps_name and theirs not in ("", ours) else ():
+        for path, about in _walk(point, deadline):
+            folder, name = os.path.split(path)
+            original = os.path.join(folder, name.replace(ours, theirs))
+            if is_named_after(ours, name) and about.st_mtime >= asked.since:
+                with contextlib.suppress(OSError):
+                    if not any(
+                        _touched(old, asked.since) for _, old in _walk(Path(original), deadline)
+                    ):
+                        yield f"the service uses {name}, and production uses {Path(original).name}"
+
+
 def logs(asked: Examination) -> Traces:
     """The end of the log files that were written last, on the node or on a volume."""
     found = []
     for path, copy, about in _written(asked):
-        if _is_log(path):
+        if _may_explain(path):
             before = os.path.getsize(path) if os.path.isfile(path) else 0
             emptied = before > about.st_size or before > tree.LARGE_LOG
             found.append((about.st_mtime, path, copy, 0 if emptied else before))
     with contextlib.suppress(OSError):
         for _, point in _volumes(asked.plan):
             for copy, about in _walk(point, clock.monotonic() + SEARCH_WITHIN / 4):
-                if stat.S_ISREG(about.st_mode) and about.st_mtime >= asked.since and _is_log(copy):
+                if (
+                    stat.S_ISREG(about.st_mode)
+                    and about.st_mtime >= asked.since
+                    and _may_explain(copy)
+                ):
                     found.append((about.st_mtime, copy.removeprefix(str(asked.plan.root)), copy, 0))
     tails = [(path, tail(Path(copy), skipped)) for _, path, copy, skipped in sorted(found)]
     shown = [[f"{path}:", *lines] for path, lines in tails if lines][-MOST_LOGS:]
@@ -137,7 +163,8 @@ def tail(log: Path, skipped: int = 0) -> list[str]:
     return [line for _, run in runs for line in list(run)[-2:]][-MOST_LINES:]
 
 
-def _is_log(path: str) -> bool:
+def _may_explain(path: str) -> bool:
+    """Return whether the end of a file is shown after a failure, if it is text."""
     return path.endswith((".log", ".err", "_log")) or within(path, "/var/log")
 
 

@@ -51,7 +51,7 @@ class Domains:
         except TimeoutError:
             return Refused(reason=f"libvirt has not answered within {WITHIN:g} s", transient=True)
         except (ActionFailed, OSError) as error:
-            return Refused(reason=str(error)[:1000])
+            return Refused(reason=str(error))
         return Acknowledged(ok=True)
 
 

@@ -8,7 +8,7 @@ During work on the network an address has no carrier, and a probe may reach nobo
 failure of the group, but a program that exits still is.
 """
 
-from holdfast.kinds.base import UNHEALTHY
+from holdfast.codes import Code
 from holdfast.probes import ProbeName
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import SignalSummary, Suspend
@@ -16,7 +16,7 @@ from holdfast.wire import SignalSummary, Suspend
 ANNOUNCED_WITHIN = 3.0
 """Seconds: the leader says it every two, while there is such a group."""
 ENDED = (ProbeName.PROCESS, ProbeName.SYSTEMD, ProbeName.CONTAINER, ProbeName.VM)
-"""The probes whose failure says that a program ended, unless the reason names its health check."""
+"""The probes whose failure says that a program ended, unless it is about its health check."""
 OVERTAKEN = 1.0
 """Seconds by which a word may seem older than one before it: the leader estimates this clock."""
 
@@ -59,7 +59,7 @@ class Maintenance:
         `lease_until`: a service that was restarted meanwhile, unheard, knows of the work by it.
         """
         work = now < (self.work_until or 0.0) or now + LONGEST_TTL < lease_until
-        ended = signal.probe in ENDED and not signal.reason.startswith(UNHEALTHY)
+        ended = signal.probe in ENDED and not Code.UNHEALTHY.applies(signal.code, signal.reason)
         return self.covers(group, now) or (work and not ended)
 
     def until(self, group: str) -> float:

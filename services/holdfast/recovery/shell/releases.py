@@ -91,7 +91,7 @@ class Releases:
         try:
             await _release(resources)
         except (ActionFailed, OSError, subprocess.TimeoutExpired) as error:
-            return str(error)[:1000]
+            return str(error)
         return ""
 
 

@@ -67,6 +67,8 @@ class ReadinessSignals:
             if self._bases[name] != before.get(name):
                 for signal in readiness.signals():
                     self._see(name, readiness, *signal)
+                if published := self._published.get((name, ProbeName.INSTANCE)):
+                    readiness.instance.signalled(published[1])
 
     def _see(
         self, group: str, readiness: Readiness, probe: ProbeName, health: Health, reason: str
@@ -81,7 +83,7 @@ class ReadinessSignals:
             probe=probe,
             state=health,
             previous=previous,
-            reason=reason[:1000],
+            reason=reason,
         )
         incident, cause = (before.correlation, before.id) if before else (None, None)
         if (probe, health) == (ProbeName.REHEARSAL, Health.FAILED) and readiness.rehearsal:
@@ -276,7 +278,7 @@ class Reporter:
             leaving=self.leaving(),
             booting=self.booting(),
             configuration=self._rt.configuration,
-            configuration_problem=self._rt.following.problem[:1000],
+            configuration_problem=self._rt.following.problem,
             lease_until=self._lease.valid_until,
             lease_kept_for=self._lease.kept_for,
         )

@@ -1,29 +1,71 @@
 """`GET /groups/NAME` for load balancers: 200 where the group is active, else 503.
 
-The answer needs no bus. A group counts as active only while the node's lease lasts.
+This is a process of its own, which outlives recovery as the workloads do, so that a restart of
+Holdfast is not seen at the port. It repeats what recovery told it last, but only until the node's
+lease ends, and only while the group's processes live. Then it ends, too.
+
+An upgrade does not replace it, so `Standing` may only be added to.
 """
 
 import asyncio
 import contextlib
-import logging
+import os
 import re
+import socket
+import sys
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 
 import h11
 import msgspec
 
+from holdfast import clock
+from holdfast.workloads import processes
+
 TIMEOUT = 2.0
 MAX_REQUEST = 8192
 MAX_CONNECTIONS = 64
-AGAIN_AFTER = 5.0
+MAX_TOLD = 128 * 1024
+TOLD_EVERY = 0.25
+AWAY_AFTER, GONE_AFTER = 2 * TOLD_EVERY, 5.0
+"""Seconds without a message until processes are checked here, and until this one may end."""
 _METHODS = (b"GET", b"HEAD", b"OPTIONS")
 _TARGET = re.compile(rb"/groups/([A-Za-z0-9_-]{1,64})/?(?:\?.*)?")
 _USAGE = {"error": "ask for /groups/NAME"}
-_log = logging.getLogger("holdfast.recovery")
 
-States = Callable[[], Mapping[str, str]]
-"""How each group of this node stands; `active`: it serves here."""
+
+class Standing(msgspec.Struct, frozen=True, kw_only=True):
+    """What recovery says of its node at the time `at`. The times are monotonic seconds."""
+
+    node: str
+    addresses: list[str]
+    port: int
+    at: float
+    until: float
+    """When the groups begin to stop, unless the lease is renewed."""
+    phases: dict[str, str] = {}
+    instances: dict[str, list[str]] = {}
+    """The main processes of each group, each as `pid:start ticks`."""
+
+    def states(self, now: float, alive: Callable[[str], bool]) -> dict[str, str]:
+        """How each group stands now. Without a lease nothing is active, whatever still runs."""
+
+        def of_active(group: str) -> str:
+            if now >= self.until:
+                return "stopping"
+            # While recovery is there it knows better: a process may be replaced on purpose.
+            away = now - self.at > AWAY_AFTER
+            lost = away and not all(map(alive, self.instances.get(group, ())))
+            return "failed" if lost else "active"
+
+        return {
+            group: of_active(group) if phase == "active" else phase
+            for group, phase in self.phases.items()
+        }
+
+    def ends(self) -> float:
+        """When there is nothing left to say, unless recovery speaks again."""
+        return max(self.until, self.at + GONE_AFTER)
 
 
 def answer(request: bytes, states: Mapping[str, str], node: str) -> bytes:
@@ -64,16 +106,55 @@ def _response(
     return head if method == b"HEAD" else head + http.send(h11.Data(body))
 
 
-async def serve(addresses: list[str], port: int, node: str, states: States) -> None:
-    """Answer until cancelled. A port that is taken is tried again: nothing else waits for it."""
-    free = asyncio.Semaphore(MAX_CONNECTIONS)
+class Endpoint:
+    """Answers from the newest standing that has arrived at the socket `told`."""
 
-    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def __init__(self, told: socket.socket, alive_file: str) -> None:
+        """Every version of recovery touches `alive_file` once a second."""
+        self._told, self._alive_file = told, alive_file
+        self._standing = Standing(node="", addresses=[], port=0, at=clock.monotonic(), until=0.0)
+        self._touches: set[int] = set()
+        self._moved = False
+        self._free = asyncio.Semaphore(MAX_CONNECTIONS)
+
+    async def serve(self, listeners: list[socket.socket]) -> None:
+        """Answer until recovery is gone for good, or wants another port."""
+        asyncio.get_running_loop().add_reader(self._told, self._read)
+        servers = [
+            await asyncio.start_server(self._handle, sock=listener, limit=MAX_REQUEST)
+            for listener in listeners
+        ]
+        while self._wanted():  # noqa: ASYNC110  no event tells that recovery is silent
+            await asyncio.sleep(AWAY_AFTER)
+        for server in servers:
+            server.close()
+
+    def _wanted(self) -> bool:
+        """A recovery that runs and says nothing has an older version, and needs the port itself."""
+        self._read()
+        now = clock.monotonic()
+        if now - self._standing.at > AWAY_AFTER:
+            with contextlib.suppress(OSError):
+                self._touches.add(os.stat(self._alive_file).st_mtime_ns)
+        return now < self._standing.ends() and len(self._touches) < 3 and not self._moved
+
+    def _read(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                old = self._standing
+                new = self._standing = msgspec.json.decode(self._told.recv(MAX_TOLD), type=Standing)
+                self._touches.clear()
+                if old.port and (old.addresses, old.port) != (new.addresses, new.port):
+                    self._moved = True
+
+    async def _handle(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            if not free.locked():
-                async with free, asyncio.timeout(TIMEOUT):
+            if not self._free.locked():
+                async with self._free, asyncio.timeout(TIMEOUT):
                     request = await _head(reader)
-                    writer.write(answer(request, states(), node))
+                    self._read()
+                    states = self._standing.states(clock.monotonic(), _alive)
+                    writer.write(answer(request, states, self._standing.node))
                     await writer.drain()
         except (TimeoutError, OSError):
             pass  # whoever asks does so again
@@ -81,23 +162,10 @@ async def serve(addresses: list[str], port: int, node: str, states: States) -> N
             with contextlib.suppress(OSError):
                 writer.close()
 
-    logged = False
-    while True:
-        try:
-            server = await asyncio.start_server(handle, addresses, port, limit=MAX_REQUEST)
-        except OSError as error:
-            if not logged:
-                _log.error(
-                    "load balancers get no answer at port %d: %s. Cure: stop what listens there, "
-                    "or choose another `cluster.group_port`",
-                    port,
-                    error.strerror or error,
-                )
-            logged = True
-            await asyncio.sleep(AGAIN_AFTER)
-            continue
-        async with server:
-            await server.serve_forever()
+
+def _alive(instance: str) -> bool:
+    process = processes.parse_instance(instance)
+    return process is None or processes.alive(process)
 
 
 async def _head(reader: asyncio.StreamReader) -> bytes:
@@ -108,3 +176,8 @@ async def _head(reader: asyncio.StreamReader) -> bytes:
         return error.partial
     except asyncio.LimitOverrunError:
         return b""
+
+
+if __name__ == "__main__":
+    told, *listening = (socket.socket(fileno=int(number)) for number in sys.argv[2:])
+    asyncio.run(Endpoint(told, sys.argv[1]).serve(listening))

@@ -15,6 +15,7 @@ from typing import Literal
 
 import msgspec
 
+from holdfast import clock
 from holdfast.config.model import ClusterFile
 from holdfast.events import Draft
 from holdfast.events.fields import group_entity
@@ -22,9 +23,10 @@ from holdfast.events.hands import RoleCommandFailed
 from holdfast.ids import uuid7
 from holdfast.local import programs
 from holdfast.local.files import replace_atomically
-from holdfast.recovery.shell import role_endpoint
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.role_endpoint import Standing
+from holdfast.recovery.shell.role_port import RolePort
 from holdfast.rescue.runtime import Standalone
 from holdfast.service import Runtime
 
@@ -99,9 +101,7 @@ class RoleCommands:
         if not result.ok:
             _log.error("the command for %s being %s here failed: %s", group, role, result.reason)
             self._failed(
-                RoleCommandFailed(
-                    group=group, node=self._node, role=role, reason=result.reason[:1000]
-                )
+                RoleCommandFailed(group=group, node=self._node, role=role, reason=result.reason)
             )
         await asyncio.to_thread(self._write)
 
@@ -125,11 +125,13 @@ class Roles:
         self,
         rt: Runtime | Standalone,
         actors: Mapping[str, Actor],
-        held: Callable[[], bool],
+        leased_until: Callable[[], float],
         emitter: Emitter,
     ) -> None:
-        """`held`: whether the node has its lease."""
-        self._rt, self._actors, self._held, self._emitter = rt, actors, held, emitter
+        """`leased_until` gives the monotonic time up to which the groups may surely run."""
+        self._rt, self._actors, self._emitter = rt, actors, emitter
+        self._leased_until, self._port = leased_until, rt.cluster.cluster.group_port or 0
+        self._role_port = RolePort(rt.state, self._standing)
         self._commands = RoleCommands(
             _commands(rt.cluster), rt.place, rt.state, self._roles, self._failed
         )
@@ -140,6 +142,8 @@ class Roles:
 
     def changed(self) -> None:
         """A group, or the lease, has changed."""
+        if self._port:
+            self._role_port.tell()
         self._commands.changed()
 
     async def run(self) -> None:
@@ -147,23 +151,28 @@ class Roles:
         await self._commands.run()
 
     async def answer(self) -> None:
-        """Answer load balancers until cancelled, if the cluster file says so."""
-        port = self._rt.cluster.cluster.group_port
-        if port is not None:
-            addresses = self._rt.cluster.nodes[self._rt.place].all_addresses()
-            await role_endpoint.serve(addresses, port, self._rt.place, self._states)
+        """Have load balancers answered until cancelled, if the cluster file says so."""
+        if self._port:
+            await self._role_port.run()
+        else:
+            self._role_port.tell()  # this ends a process that answers at a former port
 
-    def _states(self) -> dict[str, str]:
-        """Without a lease nothing is active, whatever still runs."""
-        held = self._held()
-        phases = {
-            name: "active" if actor.state.sending() else actor.state.phase
-            for name, actor in self._actors.items()
-        }
-        return {
-            name: "stopping" if phase == "active" and not held else phase
-            for name, phase in phases.items()
-        }
+    def _standing(self) -> Standing:
+        return Standing(
+            node=self._rt.place,
+            addresses=self._rt.cluster.nodes[self._rt.place].all_addresses(),
+            port=self._port,
+            at=clock.monotonic(),
+            until=self._leased_until(),
+            phases={
+                name: "active" if actor.state.sending() else actor.state.phase
+                for name, actor in self._actors.items()
+            },
+            instances={
+                name: [resource.instance for resource in actor.watched() if resource.pid]
+                for name, actor in self._actors.items()
+            },
+        )
 
     def _roles(self) -> dict[str, bool]:
         return {

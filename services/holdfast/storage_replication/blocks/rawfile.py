@@ -378,7 +378,7 @@ def _unusable(path: Path, error: OSError) -> BackingError:
             f"this host has activated {held[0]} on it",
             place=str(path),
             cure=f"if that is a guest's, run `{held[1]}`; "
-            'see "A copy on a block device" in docs/volumes.md',
+            'see "A copy on a block device" in `holdfast manual volumes`',
         )
     if isinstance(error, BlockingIOError) or error.errno == errno.EBUSY:
         return BackingInUse(

@@ -191,6 +191,8 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     """A replica: its waiting export."""
     primary_silent: bool = False
     """A replica: the link to its primary is open, but not even pings arrive."""
+    bytes_written: int | None = None
+    """A primary: what its clients have written in this role. Earlier versions do not count it."""
 
     @property
     def leads(self) -> bool:

@@ -12,6 +12,7 @@ from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.core.drbd_status import UP_TO_DATE, Status
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.structs import replace
+from holdfast.timing import Clocks
 from holdfast.volumes import VolumeRecord
 
 
@@ -37,9 +38,9 @@ def corrected(record: VolumeRecord, node: str, status: Status) -> VolumeRecord:
 
 
 def promote(
-    record: VolumeRecord, config: DrbdVolume, node: str, epoch: int, status: Status, *, at: str
+    record: VolumeRecord, config: DrbdVolume, node: str, epoch: int, status: Status, *, now: Clocks
 ) -> VolumeRecord:
-    """`node` becomes the primary at `epoch`, at the wall time `at`. Raises ChangeRefused."""
+    """`node` becomes the primary at `epoch`. Raises ChangeRefused."""
     peer, place = peer_of(config, node), f"volume {record.volume}"
     if why := unusable(status):
         raise ChangeRefused(why, place=place, cure="see `holdfast volume status`")
@@ -54,9 +55,11 @@ def promote(
         config.allowed_loss,
         asynchronous=config.protocol != "C",
         intact=status.disk == UP_TO_DATE,
-        at=at,
+        now=now,
     ).record
-    return reconciled(promoted, config, node, dataclasses.replace(status, role="Primary"), at=at)
+    return reconciled(
+        promoted, config, node, dataclasses.replace(status, role="Primary"), at=now.time
+    )
 
 
 def reconciled(

@@ -6,7 +6,7 @@ from typing import Literal, Protocol
 from holdfast.storage_replication.control import Comparison, MemberState, State
 from holdfast.storage_replication.core.generations import distrust_stale, is_stale
 from holdfast.storage_replication.core.transitions import half_restored, holding
-from holdfast.timing import wall_seconds
+from holdfast.timing import Clocks, wall_seconds
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, RestorePulse, VolumePulse
 
@@ -30,10 +30,10 @@ def pulse(
     record: VolumeRecord | None,
     state: State | None,
     problem: str,
-    now: str,
+    now: Clocks,
     blank: BlankCopy | None = None,
 ) -> VolumePulse:
-    """`problem`: why there is no data path, if there is none. `now`: wall time. `blank`: if there
+    """`problem`: why there is no data path, if there is none. `blank`: if there
     is no record, and the copy here holds nothing."""
     volume, node = copy.volume, copy.node
     served = state is not None and state.role == "primary"
@@ -46,18 +46,18 @@ def pulse(
         volume=volume,
         standing=copy_status(record, node, now),
         blank=blank if record is None else None,
-        problem=(_unusable(record, node, state) if state else problem)[:200],
+        problem=(_unusable(record, node, state) if state else problem),
         intact=state.intact if state else True,
         stale=stale,
         role=state.role if state else "off",
         epoch=state.epoch if state else 0,
         record=record.epoch if record else 0,
         size=record.size if record else 0,
-        frozen=state.frozen[:200] if state else "",
+        frozen=state.frozen if state else "",
         in_sync=record.trusted_by(node) if record else [],
         following=record.following if record else [],
         members=[
-            _member(name, one, _behind_since(record, name), now)
+            _member(name, one, _behind_since(record, name), now.time)
             for name, one in (state.members.items() if state else ())
             if record is None or name in record.members
         ],
@@ -70,8 +70,8 @@ def pulse(
     )
 
 
-def copy_status(record: VolumeRecord | None, node: str, now: str) -> CopyStatus:
-    """What the record says of a member at the wall time `now`."""
+def copy_status(record: VolumeRecord | None, node: str, now: Clocks) -> CopyStatus:
+    """Return what the record says of a member now."""
     if record is None or node not in record.members:
         return "none"
     if node in record.in_sync:
@@ -124,7 +124,7 @@ def _member(name: str, state: MemberState, since: str, now: str) -> MemberPulse:
         lag_seconds=state.lag_seconds,
         resync=_comparing(state.resync),
         verify=_comparing(state.verify),
-        problem=state.refusal[:200],
+        problem=state.refusal,
     )
 
 

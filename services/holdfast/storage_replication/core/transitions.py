@@ -9,11 +9,12 @@ lacks acknowledged writes.
 """
 
 from collections.abc import Collection
+from datetime import datetime
 from typing import NamedTuple
 
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
-from holdfast.timing import wall_seconds
+from holdfast.timing import Clocks
 from holdfast.volumes import LOSS_VALID_FOR, AcceptedLoss, MemberRecord, VolumeRecord
 
 
@@ -41,7 +42,7 @@ def promote(
     *,
     asynchronous: bool = False,
     intact: bool = True,
-    at: str = "",
+    now: Clocks | None = None,
     restore: str = "",
 ) -> Promoted:
     """`node` becomes the primary at `epoch`. Raises ChangeRefused.
@@ -50,10 +51,10 @@ def promote(
     acknowledged without it. `max_lag`: the loss that needs no operator, in words; empty: none.
     `asynchronous`: nobody is waited for, so from now on no other is in sync. `intact`: its memory
     is; else nobody knows what a member that follows has lost of what it had.
-    `at`: wall time, up to which whoever does not count from now on had everything. `restore`: the
+    `now`: the time up to which whoever does not count from now on had everything. `restore`: the
     id of the restore that promotes.
     """
-    place = f"volume {record.volume}"
+    place, at = f"volume {record.volume}", now.time if now else ""
     if not restore:
         require_restored(record, node)
     if epoch < record.epoch or (epoch == record.epoch and record.primary != node):
@@ -72,7 +73,7 @@ def promote(
         known = _alone(record, node) if asynchronous else _not_following(record, at)
         return Promoted(known, not record.loss, 0)
     complete = node in record.in_sync
-    loss = "" if complete else _loss(record, node, max_lag if intact else "", at)
+    loss = "" if complete else _loss(record, node, max_lag if intact else "", now)
     was_primary = record.primary == node
     counted = [*record.in_sync, *record.following] if record.counts(node) else []
     # What others lack is known to nobody but the primary that fed them.
@@ -193,17 +194,18 @@ def still(record: VolumeRecord, *, node: str, epoch: int) -> VolumeRecord:
     return record
 
 
-def holding(record: VolumeRecord, node: str, at: str) -> AcceptedLoss | None:
-    """The word by which `node` may be promoted at the wall time `at`, if there is one."""
+def holding(record: VolumeRecord, node: str, now: Clocks) -> AcceptedLoss | None:
+    """Return the accepted loss under which `node` may be promoted now, if there is one."""
     accepted = record.accepted
-    if accepted is None or accepted.node != node or not "" < accepted.at <= at:
+    if accepted is None or accepted.node != node or not accepted.at:
         return None
-    return accepted if wall_seconds(accepted.at, at) <= LOSS_VALID_FOR else None
+    then = accepted.clocks or Clocks(wall=datetime.fromisoformat(accepted.at).timestamp())
+    return accepted if 0 <= now.seconds_since(then) <= LOSS_VALID_FOR else None
 
 
-def _loss(record: VolumeRecord, node: str, max_lag: str, at: str) -> str:
+def _loss(record: VolumeRecord, node: str, max_lag: str, now: Clocks | None) -> str:
     """What is lost if a member that is not in sync is promoted. Raises ChangeRefused."""
-    if accepted := holding(record, node, at):
+    if now and (accepted := holding(record, node, now)):
         return f"{accepted.operator} accepts: {accepted.stated}"
     if node in record.following and max_lag:
         return f"it follows, within {max_lag}"
@@ -305,10 +307,9 @@ def fall_back(record: VolumeRecord, node: str) -> VolumeRecord:
 
 
 def accept_loss(
-    record: VolumeRecord, node: str, operator: str, stated: str, *, at: str
+    record: VolumeRecord, node: str, operator: str, stated: str, *, now: Clocks
 ) -> VolumeRecord:
-    """An operator's word, at the wall time `at`, that `node` may be promoted. Raises
-    ChangeRefused."""
+    """Record that an operator allows `node` to be promoted. Raises ChangeRefused."""
     if node not in record.members:
         raise ChangeRefused(
             f"{node} has no copy of it",
@@ -316,7 +317,7 @@ def accept_loss(
             cure=f"choose one of {', '.join(record.members)}",
         )
     require_restored(record, node)
-    accepted = AcceptedLoss(node=node, operator=operator, stated=stated[:1000], at=at)
+    accepted = AcceptedLoss(node=node, operator=operator, stated=stated, at=now.time, clocks=now)
     return replace(record, accepted=accepted)
 
 

@@ -17,7 +17,4 @@ def refusal(record: VolumeRecord, state: State, *, alone: bool) -> str:
         return ""
     if not state.intact:
         return "the asynchronous copy has lost power, and was not resynced yet"
-    return "" if alone else SEVERAL_ASYNCHRONOUS
-
-
-SEVERAL_ASYNCHRONOUS = "asynchronous copies of several volumes lag by different times"
+    return "" if alone else "asynchronous copies of several volumes lag by different times"

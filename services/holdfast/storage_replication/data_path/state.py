@@ -46,6 +46,7 @@ def state(node: Node, volume: str, port: int, *, primary_silent: bool = False) -
         settled=isinstance(role, Replica) and bool(role.followed) and role.consistent,
         waiting=None if node.waiting is None else node.waiting.arrival,
         primary_silent=primary_silent,
+        bytes_written=served.stream.bytes_written if served is not None else None,
     )
 
 

@@ -55,6 +55,8 @@ class Stream:
         """Of the last write or flush."""
         self.written = 0
         """Of the last write."""
+        self.bytes_written = 0
+        """By clients, since the promotion."""
         self.synced = -1
         """Everything up to here is durable on the own disk; -1: nothing is known to be."""
         self.maps_ready = False
@@ -204,6 +206,7 @@ class Stream:
         leaves: int,
     ) -> None:
         self.seq = seq = self.seq + 1
+        self.bytes_written += len(data)
         self.unflushed.wrote(len(data))
         header = b""
         first, last = offset // self._chunk, (offset + length - 1) // self._chunk

@@ -7,11 +7,12 @@ import asyncio
 import logging
 from collections.abc import Callable
 
+from holdfast.codes import Code
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import mounting
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.filesystem.task import GROWN, Problem
+from holdfast.kinds.filesystem.task import Problem
 from holdfast.local import mounts, programs
 from holdfast.local.environment import clean_environment
 from holdfast.storage_replication.shell.worker import StillHanging, Worker
@@ -31,7 +32,7 @@ async def grow(resource: FilesystemResource, served: str) -> tuple[bool, str]:
     words = [*commands.probe[:-1], "grow", resource.mountpoint]
     ended = await programs.run(words, GROW_WITHIN, clean_environment() | commands.environment)
     if ended.ok:
-        return ended.last_line.endswith(GROWN), ""
+        return bool(Code.GROWN.phrase.search(ended.last_line)), ""
     return False, ended.reason.split(": ", 1)[-1]
 
 

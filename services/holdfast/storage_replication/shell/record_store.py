@@ -8,6 +8,7 @@ from holdfast.bus.bus import BusError
 from holdfast.bus.errors import Conflict
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
+from holdfast.events import Draft
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.volumes import VolumeRecord, VolumeStore
 
@@ -19,6 +20,8 @@ PAUSE = 0.1
 _log = logging.getLogger("holdfast.storage")
 
 Transition = Callable[[VolumeRecord], VolumeRecord]
+Owes = Callable[[VolumeRecord, VolumeRecord], list[Draft]]
+"""Returns the events that tell a change, given the record before and after it."""
 
 
 class ChangeUnknown(HoldfastError):
@@ -26,10 +29,19 @@ class ChangeUnknown(HoldfastError):
 
 
 class RecordStore:
-    """`changed` is called for every record that is seen or written."""
+    """The records as this node knows them.
 
-    def __init__(self, store: VolumeStore, changed: Callable[[VolumeRecord], None]) -> None:
-        self._store, self._changed = store, changed
+    `changed` is called for every record that is seen or written. `tell` publishes the events of a
+    change. They are stored with the record, so a change is also told if this process dies (I14).
+    """
+
+    def __init__(
+        self,
+        store: VolumeStore,
+        changed: Callable[[VolumeRecord], None],
+        tell: Callable[[Draft], None],
+    ) -> None:
+        self._store, self._changed, self._tell = store, changed, tell
         self._seen: dict[str, tuple[VolumeRecord, int]] = {}
         self._news = asyncio.Event()
         self._timeout = WRITE_TIMEOUT
@@ -57,7 +69,9 @@ class RecordStore:
         found = self._seen.get(volume)
         return found[0].disk if found else ""
 
-    async def create(self, record: VolumeRecord, *, within: float) -> VolumeRecord:
+    async def create(
+        self, record: VolumeRecord, *, within: float, owes: Owes | None = None
+    ) -> VolumeRecord:
         """Write the first record. Raises ChangeRefused if there is one, ChangeUnknown."""
 
         def same(present: VolumeRecord) -> VolumeRecord:
@@ -69,22 +83,31 @@ class RecordStore:
                 )
             return present
 
-        return await self._change(record.volume, same, record, within)
+        return await self._change(record.volume, same, record, within, owes)
 
-    async def change(self, volume: str, transition: Transition, *, within: float) -> VolumeRecord:
+    async def change(
+        self, volume: str, transition: Transition, *, within: float, owes: Owes | None = None
+    ) -> VolumeRecord:
         """Write what `transition` makes of the record; on return it surely was written.
 
         An attempt whose answer is lost is followed by another, on the revision seen then: it fails
         if the first one succeeded, and the next one, over that, succeeds. So what is returned rests
         on an answered compare-and-set, never on what was merely seen. Within `within` seconds.
+        `owes` is asked for each attempt that changes the record.
         Raises ChangeRefused (of the transition), ChangeUnknown.
         """
-        return await self._change(volume, transition, None, within)
+        return await self._change(volume, transition, None, within, owes)
 
     async def _change(
-        self, volume: str, transition: Transition, first: VolumeRecord | None, within: float
+        self,
+        volume: str,
+        transition: Transition,
+        first: VolumeRecord | None,
+        within: float,
+        owes: Owes | None,
     ) -> VolumeRecord:
         deadline, problem = monotonic() + within, "there was no time"
+        unanswered: list[Draft] = []
         while (left := deadline - monotonic()) > 0:
             record, revision = self._seen.get(volume, (None, 0))
             if record is not None and record.folder and not (first and first.folder):
@@ -93,20 +116,24 @@ class RecordStore:
                 raise _missing(volume)
             wanted = first if record is None else transition(record)
             assert wanted is not None
+            events = owes(record or wanted, wanted) if owes and wanted != record else []
             self._news.clear()
             sent_at = monotonic()
             self._sent.setdefault(volume, (wanted, sent_at))
             try:
                 new = await self._store.compare_and_set(
-                    wanted, revision, timeout=min(self._timeout, left)
+                    wanted, revision, timeout=min(self._timeout, left), owes=events
                 )
             except Conflict as error:
                 problem = error.problem
                 await self._wait(volume, revision, min(left, WRITE_TIMEOUT))
             except BusError as error:
                 problem = error.problem
+                unanswered += events
                 await asyncio.sleep(min(PAUSE, left))
             else:
+                for draft in [*(d for d in unanswered if self._store.owes(d.id)), *events]:
+                    self._tell(draft)
                 self._take(wanted, new)
                 self._took(sent_at)
                 return wanted

@@ -8,7 +8,7 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData, Health
 from holdfast.events.fields import volume_entity
-from holdfast.events.storage import VolumeSetChanged
+from holdfast.events.storage import VolumeCreated, VolumeLossAccepted, VolumeSetChanged
 from holdfast.events.system import OperatorRequest
 from holdfast.ids import uuid7
 from holdfast.probes import ProbeName
@@ -29,6 +29,47 @@ class Cause(NamedTuple):
     event: str
 
 
+def drafted(volume: str, data: EventData, cause: Cause | None) -> Draft:
+    """Return an event about a volume, with a new id."""
+    return Draft(
+        id=uuid7(),
+        data=data,
+        entity=volume_entity(volume),
+        incident=cause.incident if cause else None,
+        cause=cause.event if cause else None,
+    )
+
+
+def created(record: VolumeRecord, node: str, cause: Cause | None) -> list[Draft]:
+    """Return the events that the first record of a volume owes."""
+    data = VolumeCreated(
+        volume=record.volume, node=node, epoch=0, size=record.size, members=list(record.members)
+    )
+    return [drafted(record.volume, data, cause)]
+
+
+def set_changed(
+    record: VolumeRecord, node: str, change: str, member: str, cause: Cause | None
+) -> list[Draft]:
+    """Return the events that a record owes after `node` has changed it for `member`."""
+    volume, epoch = record.volume, record.epoch
+    told: list[EventData] = [
+        VolumeSetChanged(
+            volume=volume,
+            node=node,
+            epoch=epoch,
+            change=change,  # type: ignore[arg-type]
+            member=member,
+            in_sync=record.in_sync,
+            following=record.following,
+            size=record.size,
+        )
+    ]
+    if change == "promoted" and record.loss:
+        told.append(VolumeLossAccepted(volume=volume, node=node, epoch=epoch, loss=record.loss))
+    return [drafted(volume, data, cause) for data in told]
+
+
 class Reports:
     """Of all volumes of the node. `emit` records an event; `changed` is called on a new signal."""
 
@@ -43,37 +84,18 @@ class Reports:
         """All that is not ok now."""
         return self.signals.failing
 
-    def set_changed(
-        self, record: VolumeRecord, node: str, change: str, member: str, cause: Cause | None
-    ) -> str:
-        """The record was changed by `node`, about `member`; the event's id."""
-        data = VolumeSetChanged(
-            volume=record.volume,
-            node=node,
-            epoch=record.epoch,
-            change=change,  # type: ignore[arg-type]
-            member=member,
-            in_sync=record.in_sync,
-            following=record.following,
-            size=record.size,
-        )
-        return self.publish(record.volume, data, cause)
-
-    def member_changed(self, record: VolumeRecord, node: str, change: str, member: str) -> None:
-        """As `set_changed`, caused by the member's signal, which is raised if there is none."""
-        cause = self.member(record.volume, record.epoch, member, "it does not have all writes")
-        self.set_changed(record, node, change, member, cause)
-        if change == "taken_in":
-            self.member(record.volume, record.epoch, member, "")
+    def lacks_writes(self, volume: str, epoch: int, member: str) -> Cause | None:
+        """Return the member's signal as the cause of a change, and raise it if there is none."""
+        return self.member(volume, epoch, member, "it does not have all writes")
 
     def observe(self, seen: Observation, problem: str) -> Cause | None:
         """One look; where its signal stands, if it is or just became not ok, or ok again."""
         before = self.signals.of(seen.volume, seen.probe)
-        signals, draft = self.signals.observe(seen, problem[:1000], clock.monotonic(), uuid7)
+        signals, draft = self.signals.observe(seen, problem, clock.monotonic(), uuid7)
         if draft is not None:
             _log.warning("volume %s (%s): %s", seen.volume, seen.probe, problem or "ok again")
             self.signals = signals
-            self._record(draft)
+            self.tell(draft)
             self._changed()
             return Cause(draft.incident or draft.id, draft.id)
         return Cause(before.incident, before.event) if before else None
@@ -94,7 +116,7 @@ class Reports:
 
     def reword(self, volume: str, probe: str, reason: str) -> None:
         """Give a probe's signal, if there is one, the reason that pulses carry from now on."""
-        self.signals = self.signals.reword(volume, probe, reason[:1000])
+        self.signals = self.signals.reword(volume, probe, reason)
 
     def only_members(self, volume: str, epoch: int, members: Collection[str]) -> None:
         """What is known of others ends: they were removed."""
@@ -147,14 +169,8 @@ class Reports:
 
     def publish(self, volume: str, data: EventData, cause: Cause | None) -> str:
         """Record an event; its id."""
-        draft = Draft(
-            id=uuid7(),
-            data=data,
-            entity=volume_entity(volume),
-            incident=cause.incident if cause else None,
-            cause=cause.event if cause else None,
-        )
-        self._record(draft)
+        draft = drafted(volume, data, cause)
+        self.tell(draft)
         return draft.id
 
     def forget(self, volume: str) -> None:
@@ -166,7 +182,8 @@ class Reports:
         own = (ProbeName.VOLUME, ProbeName.COPY, ProbeName.KEPT_DATA)
         self.signals = self.signals.forget(volume, keep=own)
 
-    def _record(self, draft: Draft) -> None:
+    def tell(self, draft: Draft) -> None:
+        """Record an event that has its id already."""
         try:
             self._emit(draft)
         except HoldfastError as error:

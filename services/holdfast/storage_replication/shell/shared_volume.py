@@ -103,7 +103,7 @@ class SharedVolumeAgent:
             volume=self.volume,
             driver=self._driver.name,
             standing="none" if self._unseen else "in_sync",
-            problem=((self._lost if active else "") or self._unseen)[:200],
+            problem=((self._lost if active else "") or self._unseen),
             role="primary" if active else "off",
             epoch=max(known.mark.epoch, seen.epoch),
             size=seen.size,
@@ -188,13 +188,11 @@ class SharedVolumeAgent:
         except TimeoutError:
             return f"no answer from its storage within {within:g} s"
         except VolumeProblem as error:
-            return str(error)[:1000]
+            return str(error)
         except OSError as error:
-            return f"{error.filename or self._driver.place}: {error.strerror or error}"[:1000]
+            return f"{error.filename or self._driver.place}: {error.strerror or error}"
         return ""
 
     def _refuse(self, order: VolumeOrder, reason: str) -> Acknowledged:
-        data = VolumeRefused(
-            volume=self.volume, node=order.node, epoch=order.epoch, reason=reason[:1000]
-        )
-        return Acknowledged(ok=False, error=reason[:1000], event=self._emit(data, order))
+        data = VolumeRefused(volume=self.volume, node=order.node, epoch=order.epoch, reason=reason)
+        return Acknowledged(ok=False, error=reason, event=self._emit(data, order))

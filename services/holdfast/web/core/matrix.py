@@ -11,8 +11,7 @@ from holdfast.structs import replace
 from holdfast.web.core.actions import Action, Offer, offer
 from holdfast.web.core.verdict import Tone, stopped, why_unserved
 from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, StatusReply
-from holdfast.wire.pulses import FAILED_REHEARSAL
-from holdfast.wire.replies import StandbysReply
+from holdfast.wire.replies import RehearsalStatus, StandbysReply
 
 IN_SIGHT = 12
 """With more groups than this, those that are not well come first."""
@@ -146,11 +145,11 @@ def _row(
         state, tone, why = mark.kind, "note" if work else "warn", mark.reason
     # This place's configuration may lag behind the leader's for a moment.
     nodes = cluster.groups[name].nodes if name in cluster.groups else None
-    rehearsed = {one.node: rehearsals.brief(one) for one in status.rehearsals if one.group == name}
+    rehearsed = {last.node: last for last in status.rehearsals if last.group == name}
     cells = [
         _owner(group, unserved)
         if one.name == group.owner
-        else _rehearsed(_standby(group, one, nodes, standbys), rehearsed.get(one.name, ""))
+        else _rehearsed(_standby(group, one, nodes, standbys), rehearsed.get(one.name))
         for one in columns
     ]
     move = (
@@ -178,10 +177,12 @@ def _owner(group: GroupStatus, unserved: str) -> Cell:
     return Cell(state="down", why=unserved)
 
 
-def _rehearsed(cell: Cell, rehearsal: str) -> Cell:
+def _rehearsed(cell: Cell, last: RehearsalStatus | None) -> Cell:
     """A failure is said once, with its age. Its reason is among the findings."""
-    repeats = rehearsal and FAILED_REHEARSAL in cell.why
-    return replace(cell, rehearsal=rehearsal, why="" if repeats else cell.why)
+    if last is None:
+        return cell
+    why = "" if last.quoted_in(cell.why) else cell.why
+    return replace(cell, rehearsal=rehearsals.brief(last), why=why)
 
 
 def _standby(

@@ -28,6 +28,7 @@ from holdfast.keys.proofs import STATED_BY_WEB, marked
 from holdfast.service import Runtime
 from holdfast.web.core import actions, incidents, origins
 from holdfast.web.core.actions import Action
+from holdfast.web.shell import manual
 from holdfast.web.shell.actions import Result, carry_out, predict
 from holdfast.web.shell.sessions import Credentials, Sessions
 from holdfast.web.shell.watcher import Watcher
@@ -58,6 +59,7 @@ class Application:
                 Route("/api/command", self._command, methods=["POST"]),
                 Route("/api/preview", self._preview, methods=["POST"]),
                 Route("/api/action", self._act, methods=["POST"]),
+                Route("/manual/{name:path}", manual.serve),
                 Mount("/", StaticFiles(directory=STATIC, html=True)),
             ],
             exception_handlers={HTTPException: _refused, HoldfastError: _refused},

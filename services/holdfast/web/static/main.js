@@ -43,6 +43,7 @@ function Header({ site, view, askToSignIn }) {
       <nav aria-label="Sections">
         ${jump("groups", "Groups")}${state.known.copies?.length > 0 && jump("volumes", "Volumes")}${jump("layers", "Layers")}
         ${problems > 0 && jump("attention", html`Attention <span class="count">${problems}</span>`)}${jump("incidents", "Incidents")}
+        <a href="/manual/" target="_blank">Manual</a>
       </nav>
       <span id="source" class="age">${view.lost ? "not connected" : html`served by ${place}`}</span>
       ${site.person

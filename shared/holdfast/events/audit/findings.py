@@ -141,6 +141,6 @@ CURES = {
     f"record. If the bus's store was lost: {_ACKNOWLEDGE}",
     Kind.FALSE_SIGNATURE: "it was forged, unless your public_keys.json and pins.json are older "
     "than the record: copy both from the folder of `holdfast init`",
-    Kind.UNSIGNED: "--signed demands this proof: see `Audit` in docs/security.md",
+    Kind.UNSIGNED: "--signed demands this proof: see `Audit` in `holdfast manual security`",
 }
 """What an operator does about each kind."""

@@ -15,10 +15,13 @@ _GROUP = {
     "unknown": "is in an unknown state on",
 }
 _NOWHERE = {"down": "is down", "stopped": "is stopped, as ordered"}
+_REMOVED = "is no longer in the configuration"
 
 
 @say.register
 def _(data: standings.GroupState) -> str:
+    if data.removed:
+        return f"{data.group} {_REMOVED}"
     return _standing(data.group, data.state, data.node) + _because(data.reason)
 
 
@@ -29,11 +32,15 @@ def _(data: standings.GroupFailed) -> str:
 
 @say.register
 def _(data: standings.NodeState) -> str:
+    if data.removed:
+        return f"{data.node} {_REMOVED}"
     return f"{data.node} is {data.state}" + _because(data.reason)
 
 
 @say.register
 def _(data: standings.VolumeState) -> str:
+    if data.removed:
+        return f"Volume {data.volume} {_REMOVED}"
     primary = f", written on {data.primary}" if data.primary else ""
     behind = f"; behind: {', '.join(data.behind)}" if data.behind else ""
     copies = ", ".join(data.in_sync) or "none"

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from ipaddress import ip_interface
 from pathlib import Path
 
-from holdfast.kinds.address import neighbours, network
+from holdfast.kinds.address import neighbours, network, route
 from holdfast.kinds.address.maintainer import Maintainer
 from holdfast.kinds.address.network import Assigned, choose, homes
 from holdfast.kinds.address.section import AddressResource
@@ -31,6 +31,8 @@ from holdfast.local.netlink import DAD_FAILED, TENTATIVE, Interface, Interrupted
 from holdfast.local.stopping import end
 
 _HOST, _SERVICE = "host", "service"
+CLAIM_SHARE = 0.75
+"""The part of a start's time-out for which the provider is waited for."""
 
 
 class Ownership:
@@ -88,19 +90,21 @@ class Ownership:
 def make(config: AddressResource, site: Site) -> "AddressKind":
     """For recovery."""
     path = site.log.with_suffix(f".{config.ending()}.owner")
-    return AddressKind(config, path, site.in_maintenance)
+    routed = route.of(config.ip, config.routed_by, site) if config.routed_by else None
+    return AddressKind(config.unrouted(), path, site.in_maintenance, routed)
 
 
 async def missing(config: AddressResource) -> str:
     """Why this node could not have it."""
     try:
         links, assigned = netlink.links(), network.assigned(config.address)
-        choose(links, assigned, config.address, config.interface)
+        choose(links, assigned, config.address, config.unrouted().interface)
     except Unable as error:
         return str(error)
     except Interrupted:
         pass  # only what is certain speaks against a node
-    return ""
+    routed = route.known(config.ip) if config.routed_by else None
+    return routed.unable() if routed else ""
 
 
 async def obstacle(config: AddressResource, trial: Trial) -> str:
@@ -115,6 +119,8 @@ async def in_use(config: AddressResource) -> str:
     """Who has the address. Raises Unable if this node has no interface for it, Interrupted."""
     if network.where(config.address):
         return "this node has it"
+    if config.routed_by:
+        return ""  # a cloud's router may answer ARP for every address
     links, assigned = netlink.links(), network.assigned(config.address)
     other = await neighbours.duplicate(*choose(links, assigned, config.address, config.interface))
     return other and f"the machine with {other} has it"
@@ -128,7 +134,9 @@ class AddressKind:
         config: AddressResource,
         path: Path | None = None,
         in_maintenance: Callable[[], bool] = lambda: False,
+        routed: route.Route | None = None,
     ) -> None:
+        self._route = routed
         self._config, self._in_maintenance = config, in_maintenance
         self._ownership = Ownership(config.address, path)
         self._maintainer: Maintainer | None = None
@@ -150,7 +158,9 @@ class AddressKind:
         if not link.up:
             raise ActionFailed(f"{link.name} is down: check its cable or its switch")
         here = [one for one in self._ownership.of_the_service(assigned) if one.link == link.index]
-        if not here and (other := await neighbours.duplicate(link, address)):
+        if self._route is not None:
+            await self._claim(self._route, action, begun=bool(here))
+        elif not here and (other := await neighbours.duplicate(link, address)):
             raise ActionFailed(_taken(address, link, f"the machine with {other}"))
         address = here[0].address if here else address
         self._ownership.take()
@@ -160,6 +170,8 @@ class AddressKind:
                 await events.next(timeout=1.0)
         neighbours.announce(link, address)
         self._keep().note(link, address, assigned)
+        if self._route is not None:
+            self._route.keep()
         return Running(epoch_instance(action))
 
     async def stop(self, action: RunAction) -> Stopped:
@@ -185,6 +197,8 @@ class AddressKind:
         self._ownership.inherit(known)
         if known.state == "running" and self._maintainer is None:
             self._keep()
+        if self._route is not None and known.state == "running" and known.may_run:
+            self._route.keep()
 
     def announce(self) -> None:
         """Once more, if it is here."""
@@ -209,7 +223,17 @@ class AddressKind:
         )
         return self._maintainer
 
+    async def _claim(self, routed: route.Route, action: RunAction, *, begun: bool) -> None:
+        try:
+            await routed.claim(CLAIM_SHARE * action.timeout)
+        except Unable as error:
+            if begun:  # no stop would follow `Unable`, and the address would stay
+                raise ActionFailed(str(error)) from error
+            raise
+
     async def _let_go(self) -> None:
+        if self._route is not None:
+            await self._route.release()
         if self._keeping is not None:
             await end(self._keeping)
             self._maintainer = self._keeping = None

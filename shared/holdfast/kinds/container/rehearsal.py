@@ -101,7 +101,7 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
         health, state = judge(await _clones(engine, stage), max(running, 1))
         return health is Health.OK
 
-    return Running(stage.id, lives=lives, how=lambda: state)
+    return Running(stage.id, lives=lives, how=lambda: str(state))
 
 
 async def explain(config: ContainerResource, stage: Stage) -> tuple[list[str], str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 
+from holdfast.codes import Code, Coded
 from holdfast.events.fields import Health
 from holdfast.kinds.base import PAUSED, UNHEALTHY, ActionFailed, Report, ResourceState
 from holdfast.kinds.container.engine import Engine, find
@@ -84,10 +85,11 @@ def judge(containers: list[Container], count: int) -> tuple[Health, str]:
         return Health.FAILED, states[:400] or "it was removed"
     for one in running:
         if one.state.paused:  # the others' health checks may need it
-            return Health.DEGRADED, f"{PAUSED}: {one.called} waits for `docker unpause`"
+            reason = f"{PAUSED}: {one.called} waits for `docker unpause`"
+            return Health.DEGRADED, Coded(reason, Code.PAUSED)
     for one in running:
         if one.unhealthy:
-            return Health.FAILED, f"{UNHEALTHY} {one.called} fails"
+            return Health.FAILED, Coded(f"{UNHEALTHY} {one.called} fails", Code.UNHEALTHY)
     for one in running:
         if one.state.restarting or one.stopping:
             return Health.DEGRADED, f"{one.called} is {one.describe()}"

@@ -72,12 +72,17 @@ def walk(folder: str) -> Iterator[tuple[str, os.stat_result]]:
 
 
 def scan(paths: Sequence[str], copied: set[bytes], suffix: str = "") -> Scan:
-    """`copied`: signatures of an earlier pass. `suffix`: the folders now have it in their names."""
+    """Return the state of the folders, which now have `suffix` in their names.
+
+    `copied` has the signatures of an earlier pass.
+    """
     found, before = Scan(), time.time() - SETTLED_AFTER
     for path in paths:
         for name, about in walk(path + suffix):
             whole = f"{path}/{name}"
-            facts = (whole, about.st_ino, about.st_size, about.st_mtime_ns, about.st_ctime_ns)
+            # An overlay gives a folder a new number whenever the kernel reads it anew.
+            inode = 0 if stat.S_ISDIR(about.st_mode) else about.st_ino
+            facts = (whole, inode, about.st_size, about.st_mtime_ns, about.st_ctime_ns)
             signature = hashlib.blake2b(ascii(facts).encode(), digest_size=_DIGEST).digest()
             found.signatures.add(signature)
             if about.st_ctime < before:

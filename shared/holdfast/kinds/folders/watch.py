@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 
+from holdfast.codes import Code, Coded
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Report, ResourceState
 from holdfast.kinds.filesystem.task import Problem
@@ -11,7 +12,6 @@ from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Started, Task
 from holdfast.local import mounts
-from holdfast.probes import ASKS_FOR_RESTART
 
 POLL_INTERVAL, WHILE_MOVING = 1.0, 0.25
 IDS_INTERVAL = 30.0
@@ -75,7 +75,8 @@ class FoldersWatcher:
         if request := notes.requested(self._task):
             protects = self._task.moving_from or request.to == "volume"
             command = "protect --move-data" if protects else "unprotect"
-            return Health.FAILED, f"`holdfast {command}` {ASKS_FOR_RESTART}"
+            reason = f"`holdfast {command}` asks for a restart, as planned"
+            return Health.FAILED, Coded(reason, Code.RESTART_ASKED)
         started = notes.read(self._task, Started)
         if started is None:
             return Health.FAILED, "the folders are stopped"

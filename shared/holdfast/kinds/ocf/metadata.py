@@ -1,6 +1,7 @@
-"""Reads the parameters of an OCF agent from its meta-data."""
+"""Reads the parameters and the actions of an OCF agent from its meta-data."""
 
 import os
+import re
 import xml.etree.ElementTree as ET
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +13,8 @@ from holdfast.local.environment import clean_environment
 
 ANSWER_WITHIN = 10.0
 MAX_BYTES = 1024 * 1024
+_DURATION = re.compile(r"\s*([0-9]{1,9}(?:\.[0-9]+)?)\s*([a-z]*)\s*")
+_UNITS = {"": 1, "s": 1, "sec": 1, "ms": 0.001, "m": 60, "min": 60, "h": 3600, "hr": 3600}
 _known: dict[tuple[str, int], "Agent"] = {}
 
 
@@ -27,12 +30,24 @@ class Parameter:
 
 
 @dataclass(frozen=True, slots=True)
+class Action:
+    """An action with the times that the agent advises, in seconds; 0 if it names none."""
+
+    name: str
+    timeout: float = 0.0
+    interval: float = 0.0
+    depth: int = 0
+    role: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Agent:
     """An agent, and what it takes."""
 
     name: str
     text: str
     parameters: dict[str, Parameter]
+    actions: tuple[Action, ...] = ()
 
 
 def installed() -> dict[str, Path]:
@@ -62,7 +77,25 @@ def parse(document: str, name: str) -> Agent:
             required=one.get("required") in ("1", "true"),
             default=content.get("default", "") if content is not None else "",
         )
-    return Agent(name, _text(tree, "shortdesc"), parameters)
+    return Agent(
+        name, _text(tree, "shortdesc"), parameters, tuple(map(_action, tree.iter("action")))
+    )
+
+
+def _action(element: ET.Element) -> Action:
+    depth = element.get("depth", "")
+    return Action(
+        name=element.get("name", ""),
+        timeout=_seconds(element.get("timeout", "")),
+        interval=_seconds(element.get("interval", "")),
+        depth=int(depth[:9]) if depth.isdecimal() else 0,
+        role=element.get("role", ""),
+    )
+
+
+def _seconds(text: str) -> float:
+    found = _DURATION.fullmatch(text.lower())
+    return float(found[1]) * _UNITS.get(found[2], 0) if found else 0.0
 
 
 async def describe(program: Path) -> Agent:

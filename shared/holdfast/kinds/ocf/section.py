@@ -156,7 +156,8 @@ MEANINGS = {
         "agent": "e.g. `ocf:heartbeat:nginx`; `nginx` alone means the same",
         "parameters": "as the agent's documentation names them: `holdfast agents NAME`",
         "depth": "how thoroughly it is monitored (`OCF_CHECK_LEVEL`), if the agent has levels",
-        "interval": "time between runs of its `monitor`, where there are no `checks`",
+        "interval": "time between runs of its `monitor`, where there are no `checks`. Like the "
+        "three time limits, it defaults to what the agent advertises if that is longer",
         "deadline": "time limit for one run of its `monitor`; three in a row that exceed it are a "
         "failure",
     },

@@ -66,6 +66,11 @@ class Guard:
         """Whether the drop-in exists."""
         return self._file.exists()
 
+    @property
+    def forbidden(self) -> bool:
+        """Whether Holdfast keeps the unit from starting, which it does before each of its stops."""
+        return self.installed and self._mark.parent.is_dir() and not self._mark.exists()
+
     def install(self, *, confined: bool) -> bool:
         """Make the drop-in; whether it is new, so that systemd must be told. Raises OSError.
 

@@ -114,7 +114,17 @@ class SystemdKind:
                     await systemd.reset_failed(unit.name)
                 result = await systemd.start(self._unit)
                 await self._until_up(systemd, result)
-        return Running(epoch_instance(action))
+        return Running(epoch_instance(action), ended=self._ended)
+
+    async def _ended(self) -> str:
+        """Return why a unit is down, if systemd will not start it again. Else return ""."""
+        with contextlib.suppress(ActionFailed):
+            async with manager() as systemd:
+                units = await family.read(systemd, self._unit)
+            if not family.on_demand(units):
+                down = (unit for unit in family.essential(units) if unit.down)
+                return next((_explain("failed", unit) for unit in down), "")
+        return ""
 
     async def stop(self, action: RunAction) -> Stopped:
         """Stop all of its units; kill what is left when their time is over."""

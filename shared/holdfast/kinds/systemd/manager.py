@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import shutil
 import signal
-from collections import Counter
+from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -15,6 +15,7 @@ from dbus_fast import BusType, DBusError, Message, MessageType
 from dbus_fast.aio import MessageBus
 
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.systemd.course import Course
 
 MANAGER, UNIT = "org.freedesktop.systemd1.Manager", "org.freedesktop.systemd1.Unit"
 SERVICE = "org.freedesktop.systemd1"
@@ -66,6 +67,14 @@ class Unit:
     directory: str = "/"
     began: float = 0.0
     """The wall time at which its last start began."""
+    ran_for: float = 0.0
+    """Seconds for which it was active before it last ended; 0 while it is active."""
+    told_to_end: bool = False
+    """Whether its last run was ended by systemd, and not by the exit of its main process."""
+    restart_after: float = 0.0
+    """`RestartSec=`, in seconds."""
+    bound_to: tuple[str, ...] = ()
+    """Units with whose end systemd stops it."""
 
     @property
     def up(self) -> bool:
@@ -93,8 +102,8 @@ class Manager:
         """How jobs ended, by their path: what ends before its number is known is not missed."""
         self._paths: dict[str, str] = {}
         """Of the units that are watched, by name."""
-        self._failing: set[str] = set()
-        self._crashes = Counter[str]()
+        self._courses = defaultdict[str, Course](Course)
+        """By the unit's path."""
         bus.add_message_handler(self._hear)
         # One for the connection's whole life: to give up waiting for its end would end it.
         self._lost = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
@@ -102,6 +111,7 @@ class Manager:
     async def unit(self, name: str) -> Unit:
         """What it is now. Loads it if it is not."""
         values = await self.properties(name)
+        ran = values["ActiveExitTimestampMonotonic"] - values["ActiveEnterTimestampMonotonic"]
         return Unit(
             loaded=values["LoadState"],
             active=values["ActiveState"],
@@ -127,6 +137,10 @@ class Manager:
             commands=tuple(tuple(one[1]) for one in values.get("ExecStart", ())),
             directory=values.get("WorkingDirectory", "").lstrip("!") or "/",
             began=values["InactiveExitTimestamp"] / 1e6,
+            ran_for=max(0.0, ran / 1e6),
+            told_to_end=_told_to_end(values),
+            restart_after=values.get("RestartUSec", 0) / 1e6,
+            bound_to=_names(values, "BindsTo"),
         )
 
     async def properties(self, name: str) -> dict[str, Any]:
@@ -137,6 +151,11 @@ class Manager:
             (more,) = await self._ask(path, PROPERTIES, "GetAll", "s", _interface(name))
             found = more | found
         return {key: one.value for key, one in found.items()}
+
+    async def shuts_down(self) -> bool:
+        """Return whether the machine is going down."""
+        (state,) = await self._ask(ROOT, PROPERTIES, "Get", "ss", MANAGER, "SystemState")
+        return bool(state.value == "stopping")
 
     async def loaded(self, pattern: str) -> list[str]:
         """The names of the loaded units that match a pattern such as `*.timer`."""
@@ -177,9 +196,9 @@ class Manager:
             await self._match(f"path='{self._paths[name]}'")
         return bool(new)
 
-    def crashes(self, name: str) -> int:
-        """How often a watched unit has ended with an error since the last call."""
-        return self._crashes.pop(self._paths[name], 0)
+    def course(self, name: str) -> Course:
+        """Return what the signals have said of a watched unit."""
+        return self._courses[self._paths[name]]
 
     async def kill(self, name: str) -> None:
         """SIGKILL to all of its processes."""
@@ -223,14 +242,9 @@ class Manager:
             self._jobs[message.body[1]] = message.body[3]
             while len(self._jobs) > MAX_JOBS:
                 del self._jobs[next(iter(self._jobs))]
-        elif message.member == "PropertiesChanged" and "Result" in message.body[1]:
-            # From the signal itself: with a short `RestartSec=` the result is reset before a query.
-            path = message.path or ""
-            if message.body[1]["Result"].value == "success":
-                self._failing.discard(path)
-            elif path not in self._failing:
-                self._failing.add(path)
-                self._crashes[path] += 1
+        elif message.member == "PropertiesChanged":
+            changed = {key: variant.value for key, variant in message.body[1].items()}
+            self._courses[message.path or ""].hear(changed)
         self._changed.set()
 
     async def _match(self, rule: str) -> None:
@@ -303,6 +317,15 @@ async def manager(watch: str = "") -> AsyncIterator[Manager]:
 def booted() -> bool:
     """Whether this machine is run by systemd at all."""
     return Path("/run/systemd/system").is_dir()
+
+
+def _told_to_end(values: dict[str, Any]) -> bool:
+    began, up, ending, exited = (
+        values.get(f"{moment}TimestampMonotonic", 0)
+        for moment in ("InactiveExit", "ActiveEnter", "ActiveExit", "ExecMainExit")
+    )
+    of_a_stop = values.get("Result") in ("exit-code", "signal", "timeout")
+    return bool(of_a_stop and 0 < began <= up < ending < exited)
 
 
 def _names(values: dict[str, Any], *relations: str) -> tuple[str, ...]:

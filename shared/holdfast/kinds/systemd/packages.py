@@ -1,16 +1,21 @@
 """Asks dpkg or rpm about the packages of a service. Without either, no package is known."""
 
+import contextlib
 import fcntl
 import os
 import struct
 from collections.abc import Iterable
 
+from holdfast.clock import changed_within
 from holdfast.kinds.base import ActionFailed
 from holdfast.local import image, programs
 from holdfast.local.environment import clean_environment
 
 WITHIN = 15.0
-_DPKG_LOCK = "/var/lib/dpkg/lock-frontend"
+AT_WORK_FOR = 600.0
+"""Seconds after dpkg's last step for which it counts as at work: apt may only wait at a prompt."""
+_DPKG_LOCK, _DPKG_STEPS = "/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/updates"
+_RPM_LOCK = "/var/lib/rpm/.rpm.lock"
 _FLOCK = struct.Struct("hhqqi0q")
 _ASK = """root=$1 question=$2; shift 2
 exec 2>/dev/null
@@ -52,11 +57,19 @@ async def versions(patterns: Iterable[str]) -> dict[str, str]:
 
 
 def being_changed() -> bool:
-    """Whether apt or dpkg is at work. The scripts of an rpm restart a service in one step."""
+    """Return whether dpkg or rpm is installing or removing packages."""
+    root = image.host_root()
+    with contextlib.suppress(OSError):
+        if _locked(root + _DPKG_LOCK):
+            return changed_within(root + _DPKG_STEPS, AT_WORK_FOR)
+    return _locked(root + _RPM_LOCK)
+
+
+def _locked(file: str) -> bool:
     # The lock is only asked about: to take it for a moment could make apt fail.
-    whole_file = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+    whole_file = _FLOCK.pack(fcntl.F_RDLCK, os.SEEK_SET, 0, 0, 0)
     try:
-        with open(image.host_root() + _DPKG_LOCK, "rb") as lock:
+        with open(file, "rb") as lock:
             held, *_ = _FLOCK.unpack(fcntl.fcntl(lock, fcntl.F_GETLK, whole_file))
     except OSError:
         return False

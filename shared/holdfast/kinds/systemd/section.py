@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Iterator
-from typing import Annotated
+from typing import Annotated, Self
 
 from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.kinds import adoptable, claiming
 from holdfast.kinds.section import Claim, Fault
 from holdfast.sections import Positive
+from holdfast.structs import replace
 
 AS_THE_UNIT_ASKS = 3600.0
 """The default of `stop_timeout`, which is then only a bound for the unit's own stop time."""
@@ -34,6 +35,7 @@ class SystemdResource(
     # Left out when unset, so that an earlier version reads this one's snapshots.
     triggers: Annotated[list[_Trigger], Meta(max_length=16)] | UnsetType = UNSET
     host_name: Annotated[str, Meta(pattern=r"^\w[\w.-]*$", max_length=64)] | UnsetType = UNSET
+    stop_holds: bool | UnsetType = UNSET
 
     @property
     def given_stop_timeout(self) -> float | None:
@@ -57,6 +59,10 @@ class SystemdResource(
             claim for one in self.triggers or () for claim in claiming.unit(one, "triggers")
         ]
         return [*claiming.unit(self.name, "unit"), *triggers]
+
+    def as_started(self) -> Self:
+        """Return the section without the keys that count at once."""
+        return replace(adoptable.AdoptableSection.as_started(self), stop_holds=UNSET)
 
     def ending(self) -> object:
         """The unit that is stopped."""
@@ -86,6 +92,9 @@ MEANINGS = {
         "with it",
         "host_name": "the [host name](protect-data.md#data-that-is-named-after-the-host) that the "
         "service sees on every node",
+        "stop_holds": "`true`: after `systemctl stop` on the owner, the unit "
+        "[stays stopped](protected-services.md#stop) until `systemctl start`. Otherwise it is "
+        "restarted at once",
         "stop_timeout": "time limit for a stop, after which its processes are killed. With the "
         "default the unit's own `TimeoutStopSec=` applies, up to that long",
     },

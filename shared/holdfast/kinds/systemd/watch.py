@@ -1,14 +1,18 @@
 """Watches a running unit through systemd's signals."""
 
 import asyncio
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from holdfast import clock
+from holdfast.codes import Code, Coded
 from holdfast.events.fields import Health
-from holdfast.kinds.base import PAUSED, ActionFailed, Report, ResourceState
+from holdfast.kinds.base import PAUSED, ActionFailed, Pause, PausedBy, Report, ResourceState
 from holdfast.kinds.systemd import family, packages
-from holdfast.kinds.systemd.manager import Unit, manager
+from holdfast.kinds.systemd.course import Ending
+from holdfast.kinds.systemd.guard import Guard
+from holdfast.kinds.systemd.manager import Manager, Unit, manager
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS, SystemdResource
 
 FALLBACK_POLL = 60.0
@@ -17,12 +21,23 @@ ASK_AGAIN = 1.0
 CRASHES = 3
 STABLE_AFTER = 60.0
 """A crash loop is CRASHES crashes, between which the unit was never up for this many seconds."""
-_PACKAGE_MANAGER = "the package manager"
+SHORTEST_RUN = 5.0
+"""Seconds. A unit that exits sooner does not recycle itself, whatever its exit code says."""
+_SAYS = {
+    PausedBy.ORDER: "systemd stops or restarts {}, on an order that is not Holdfast's",
+    PausedBy.PACKAGES: "the package manager has stopped {}",
+    PausedBy.ITSELF: "systemd restarts {}, as the unit's `Restart=` says",
+    PausedBy.HOLD: "{0} was stopped with systemctl, and stays stopped until `systemctl start {0}`",
+}
+_SAYS[PausedBy.UNSEEN] = _SAYS[PausedBy.HOLD]
 
 
 def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
     """For the monitor."""
-    return SystemdWatcher(config.name, config.start_timeout, config.triggers or ())
+    holds = config.stop_holds is True
+    return SystemdWatcher(
+        config.name, config.start_timeout, config.triggers or (), stop_holds=holds
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,14 +57,25 @@ class Streak:
 class SystemdWatcher:
     """By signals of D-Bus. While that or systemd is restarted nothing is known, and nothing bad."""
 
-    def __init__(self, unit: str, start_within: float = 0.0, triggers: Sequence[str] = ()) -> None:
-        self._triggers = triggers
+    def __init__(
+        self,
+        unit: str,
+        start_within: float = 0.0,
+        triggers: Sequence[str] = (),
+        *,
+        stop_holds: bool = False,
+    ) -> None:
+        self._triggers, self._stop_holds = triggers, stop_holds
         self._unit, self._start_within = unit, start_within
-        self._busy_since: float | None = None
         self._streaks: dict[str, Streak] = {}
+        self._invocations: dict[str, str] = {}
+        """By unit, the run that was last seen to be up."""
+        self._held = False
+        self._by_package = False
+        """The stop has come under the package manager, and does not hold after its end."""
 
     async def run(self, report: Report) -> None:
-        """Report each change."""
+        """Report each change. The reason is a `Pause` if others have caused it on purpose."""
         while True:
             try:
                 async with manager(watch=self._unit) as systemd:
@@ -57,11 +83,9 @@ class SystemdWatcher:
                         units = self._needed(await family.read(systemd, self._unit))
                         if await systemd.watch(*(unit.name for unit in units)):
                             continue  # it may have changed before it was watched
-                        by = self._paused_by(units)
-                        seen = [self._seen(one, systemd.crashes(one.name), by) for one in units]
-                        health, reason = _worst(units, seen)
-                        paused = by and health is Health.DEGRADED
-                        report(health, f"{PAUSED} by {by}: {reason}" if paused else reason)
+                        health, reason = await self._judge(systemd, units)
+                        report(health, reason)
+                        paused = isinstance(reason, Pause) and not self._held
                         await systemd.changed(ASK_AGAIN if paused else FALLBACK_POLL)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
@@ -71,30 +95,65 @@ class SystemdWatcher:
         sockets = [one for one in units if one.name in self._triggers]
         return sockets if sockets and family.on_demand(units) else family.essential(units)
 
-    def _paused_by(self, units: list[Unit]) -> str:
-        """Who is restarting the units; "" if nobody is, or the restart is overdue.
+    async def _judge(self, systemd: Manager, units: list[Unit]) -> tuple[Health, str]:
+        for name in (unit.name for unit in units if unit.job and unit.active == "deactivating"):
+            systemd.course(name).is_being_stopped()  # that may have begun before the watcher did
+        endings = {unit.name: systemd.course(unit.name).ending for unit in units}
+        seen = [self._seen(unit, systemd.course(unit.name).take_crashes()) for unit in units]
+        health, reason = _worst(units, seen)
+        if health is Health.OK:
+            return health, self._started_again(units, endings) or reason
+        unit = next((unit for unit in units if not unit.up), None)
+        if unit is None or self._streaks[unit.name].crashes >= CRASHES:
+            return health, reason
+        if Guard(self._unit).forbidden or await systemd.shuts_down():  # recovery sees to both
+            paused = Coded(f"{PAUSED}: {reason}", Code.PAUSED)
+            return (Health.DEGRADED, paused) if unit.job else (health, reason)
+        by = await self._paused_by(systemd, unit, endings[unit.name])
+        self._held = by in (PausedBy.HOLD, PausedBy.UNSEEN)
+        if by is None:
+            return health, reason
+        lasts = min(max(unit.stop_within for unit in units), AS_THE_UNIT_ASKS) + self._start_within
+        if by is not PausedBy.ORDER:
+            lasts = lasts + unit.restart_after if by is PausedBy.ITSELF else math.inf
+        return Health.DEGRADED, Pause(_SAYS[by].format(unit.name), by, lasts, health)
 
-        Checks fail meanwhile. A local recovery would cancel systemd's job, or start a program
-        that is half replaced: some packages keep their service stopped during an upgrade.
-        """
-        stopped = any(unit.down and unit.active == "inactive" for unit in units)
-        if stopped and packages.being_changed():
-            by = _PACKAGE_MANAGER
-        elif any(unit.job for unit in units):
-            by = "systemd"
-        else:
-            self._busy_since = None
-            return ""
-        now = clock.monotonic()
-        self._busy_since = self._busy_since or now
-        stop_within = min(max(unit.stop_within for unit in units), AS_THE_UNIT_ASKS)
-        return by if now - self._busy_since < stop_within + self._start_within else ""
+    async def _paused_by(self, systemd: Manager, unit: Unit, ending: Ending) -> PausedBy | None:
+        """Return who has taken the unit down on purpose, or None if it has failed."""
+        if unit.job:
+            restarts_itself = ending in (Ending.CRASHED, Ending.ITSELF) and not self._held
+            return PausedBy.ITSELF if restarts_itself else PausedBy.ORDER
+        if not unit.down:
+            recycled = ending is not Ending.CRASHED and unit.ran_for >= SHORTEST_RUN
+            return PausedBy.ITSELF if recycled else None
+        ordered, in_order = ending is Ending.ORDERED, unit.active == "inactive"
+        unseen = ending is Ending.UNSEEN and (in_order or unit.told_to_end or self._held)
+        if unseen and self._stop_holds:
+            return PausedBy.UNSEEN
+        if not self._held and (ordered or in_order) and packages.being_changed():
+            self._by_package = True
+            return PausedBy.PACKAGES
+        if self._by_package or not (ordered and self._stop_holds):
+            return None
+        # systemd itself orders the stop of a unit whose device or mount has gone.
+        lost = [name for name in unit.bound_to if not (await systemd.unit(name)).up]
+        return None if lost and not self._held else PausedBy.HOLD
 
-    def _seen(self, unit: Unit, crashes: int, paused_by: str) -> tuple[Health, str]:
-        """What is on its way up or down is neither: systemd may be restarting it by itself."""
+    def _started_again(self, units: list[Unit], endings: dict[str, Ending]) -> Pause | None:
+        """Return the pause of a unit that has another run than when all were last up."""
+        before, self._invocations = self._invocations, {u.name: u.invocation for u in units}
+        self._held = self._by_package = False
+        for unit in units:
+            if before.get(unit.name, unit.invocation) != unit.invocation:
+                by = PausedBy.ORDER if endings[unit.name] is Ending.ORDERED else PausedBy.ITSELF
+                return Pause(_SAYS[by].format(unit.name), by, 0.0, Health.OK)
+        return None
+
+    def _seen(self, unit: Unit, crashes: int) -> tuple[Health, str]:
+        """Return a unit's health. On its way up or down it is neither well nor failed."""
         before = self._streaks.get(unit.name, Streak())
         streak = self._streaks[unit.name] = before.after(crashes, up=unit.up, now=clock.monotonic())
-        if unit.down and (paused_by, unit.active) != (_PACKAGE_MANAGER, "inactive"):
+        if unit.down:
             return Health.FAILED, f"is {unit.describe()}"
         if streak.crashes >= CRASHES:
             return Health.FAILED, f"is in a crash loop: see `journalctl --unit {unit.name}`"

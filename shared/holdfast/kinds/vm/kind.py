@@ -21,7 +21,7 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.site import Site
-from holdfast.kinds.vm import definition, requirements, route, screenshots, states
+from holdfast.kinds.vm import apparmor, definition, requirements, route, screenshots, states
 from holdfast.kinds.vm.arrival import Arrival
 from holdfast.kinds.vm.departure import Departure
 from holdfast.kinds.vm.firmware_state import FirmwareState
@@ -72,7 +72,9 @@ async def obstacle(config: VmResource, trial: Trial) -> str:
         if not await requirements.lacking(own):
             fit = await requirements.examine(own, requirements.Brought(trial.brought))
             arrives = find(config.domain) is not None  # and has taken its memory
-            return "; ".join([*fit.lacks, *([] if arrives else fit.doubts)])
+            sockets = definition.nbd_sockets(own)
+            denied = await apparmor.blocked(own.findtext("uuid", ""), sockets) if sockets else ""
+            return "; ".join(filter(None, [*fit.lacks, denied, *([] if arrives else fit.doubts)]))
     return ""
 
 

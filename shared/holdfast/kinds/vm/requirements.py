@@ -308,4 +308,4 @@ def _target(disk: Element) -> str:
 
 
 def _bounded(sentences: list[str]) -> list[str]:
-    return [one[:1000] for one in list(dict.fromkeys(sentences))[:MOST_SENTENCES]]
+    return list(dict.fromkeys(sentences))[:MOST_SENTENCES]

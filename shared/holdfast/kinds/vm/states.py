@@ -2,6 +2,7 @@
 
 from typing import NamedTuple, Self
 
+from holdfast.codes import Code, Coded
 from holdfast.events.fields import Health
 
 
@@ -56,9 +57,12 @@ def health(state: State, *, disk_full: bool = False) -> tuple[Health, str]:
     """A guest that is paused for a snapshot or a reboot has not failed."""
     if disk_full:
         # A restart would lose its memory and free no space.
-        return Health.DEGRADED, "it is paused, its storage is full: make room, then `virsh resume`"
+        full = "it is paused, its storage is full: make room, then `virsh resume`"
+        return Health.DEGRADED, Coded(full, Code.PAUSED)
     if state.running:
         return Health.OK, "it is running"
+    if state.name == "paused" and not state.broken:
+        return Health.DEGRADED, Coded(f"it is paused ({state.reason})", Code.PAUSED)
     return Health.FAILED if state.off or state.broken else Health.DEGRADED, f"it is {state}"
 
 

@@ -4,6 +4,7 @@ from functools import partial
 from typing import NamedTuple
 
 from tests.benchmarks.failover.contestant import Maker
+from tests.benchmarks.failover.contestants.haproxy import HoldfastHaproxy, KeepalivedHaproxy
 from tests.benchmarks.failover.contestants.holdfast import Holdfast
 from tests.benchmarks.failover.contestants.holdfast_busy import Busy
 from tests.benchmarks.failover.contestants.holdfast_postgres import Postgres
@@ -33,5 +34,7 @@ CONTESTANTS = {
     "pacemaker-tuned": Entry(partial(Pacemaker, tuned=True), 12),
     "pacemaker-slow-device": Entry(partial(Pacemaker, slow=True), 17),
     "keepalived": Entry(Keepalived, 7),
+    "holdfast-haproxy": Entry(HoldfastHaproxy, 15, alone=True),
+    "keepalived-haproxy": Entry(KeepalivedHaproxy, 14, alone=True),
 }
 """In the order in which they are shown."""

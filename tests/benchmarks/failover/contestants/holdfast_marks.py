@@ -46,4 +46,5 @@ def _host(host: str) -> Iterator[tuple[str, Wanted]]:
 
 def _application(host: str) -> Iterator[tuple[str, Wanted]]:
     yield "detect", event("health_signal", node=host, state="failed", layer="application")
-    yield "decide", event("recovery_started", node=host)
+    restarted, moved = event("recovery_started", node=host), event("order_sent", action="start")
+    yield "decide", lambda seen: restarted(seen) or moved(seen)

@@ -4,7 +4,6 @@ It restarts nothing and fences nobody: it is here for the loss of a host only. T
 in for a service without state, and its hosts write to a journal each.
 """
 
-import contextlib
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -48,6 +47,12 @@ keepalived --dont-fork --log-console --log-detail --use-file {folder}/keepalived
 """
 
 
+def forget_address(lab: Lab, host: str) -> None:
+    """A host loses its addresses with its power; its network namespace outlived that."""
+    command = ["ip", "-n", lab.namespace(host), "addr", "del", f"{ADDRESS}/24", "dev", INTERFACE]
+    subprocess.run(command, check=False, capture_output=True, timeout=20)
+
+
 class Keepalived(OnNodes):
     """Two routers of equal priority, so that the one that returns takes nothing back."""
 
@@ -82,7 +87,7 @@ class Keepalived(OnNodes):
         """The address at exactly one host, the service answering at both."""
         for node in self.nodes.values():
             if not node.on:
-                self._forget(node.name)
+                forget_address(self.lab, node.name)
         await self.boot()
         since: float | None = None
 
@@ -111,25 +116,6 @@ class Keepalived(OnNodes):
 
         await eventually(noted, f"{other} notes that it is master", timeout=NOTED_WITHIN)
         return [Mark(phase="detect", at=found[0])]
-
-    def _forget(self, host: str) -> None:
-        """A host loses its addresses with its power; its network namespace outlived that."""
-        with contextlib.suppress(subprocess.CalledProcessError):
-            subprocess.run(
-                [
-                    "ip",
-                    "-n",
-                    self.lab.namespace(host),
-                    "addr",
-                    "del",
-                    f"{ADDRESS}/24",
-                    "dev",
-                    INTERFACE,
-                ],
-                check=True,
-                capture_output=True,
-                timeout=20,
-            )
 
     def _owner(self) -> str:
         """Raises LookupError if it is not at exactly one."""

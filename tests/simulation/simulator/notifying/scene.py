@@ -138,7 +138,7 @@ class NotifierService(Service):
         for name in CHANNELS:
             report = partial(self._report, name)
             channel, kept = Channel(self, name), Kept(self, name)
-            deliveries.append(Delivery(name, channel, kept, report, age=lambda _: 0.0))
+            deliveries.append(Delivery(name, channel, kept, report))
         bus: Any = BusOf(self.scene, self)
         intake = Intake(bus, deliveries, partial(notable, names=None), self._reject)
         for delivery in deliveries:

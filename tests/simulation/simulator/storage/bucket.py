@@ -109,9 +109,17 @@ class BucketAt:
 
     def __init__(self, bucket: Bucket, process: "Service", loop: "VirtualLoop") -> None:
         self._bucket, self._process, self._loop = bucket, process, loop
+        self._owing: dict[str, VolumeRecord] = {}
 
-    async def compare_and_set(self, record: VolumeRecord, revision: int, *, timeout: float) -> int:
+    def owes(self, event: str) -> bool:
+        """As `VolumeStore.owes`."""
+        return any(stored is self._owing[event] for stored, _ in self._bucket.log)
+
+    async def compare_and_set(
+        self, record: VolumeRecord, revision: int, *, timeout: float, owes=()
+    ) -> int:
         """As `VolumeStore.compare_and_set`."""
+        self._owing |= {draft.id: record for draft in owes}
         answer: asyncio.Future[tuple[str, int]] = self._loop.create_future()
 
         def done(outcome: str, written: int) -> None:

@@ -8,12 +8,14 @@ import msgspec
 from holdfast import clock
 from holdfast.bus.errors import BusTimeout, BusUnavailable
 from holdfast.storage_replication.core.pulse import pulse
+from holdfast.storage_replication.core.transitions import holding
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
 from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy as Member
 from holdfast.storage_replication.shell.replicated.requests import carry_out
 from holdfast.storage_replication.shell.reports import Reports
+from holdfast.timing import Clocks
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumeRequest
@@ -21,6 +23,7 @@ from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.storage.bucket import BucketAt
 from tests.simulation.simulator.storage.copies import INSTANCE, Copy
 from tests.simulation.simulator.storage.loop import VirtualLoop
+from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
@@ -85,6 +88,7 @@ class StorageService(Service):
         self._register = RecordStore(
             BucketAt(world.volumes.bucket, self, self.loop),  # type: ignore[arg-type]
             self._recorded,
+            self.reports.tell,
         )
         self.agents: dict[str, Agent] = {}
 
@@ -107,6 +111,20 @@ class StorageService(Service):
         if record.volume in self.agents:
             self.agents[record.volume].recorded(record)
 
+    def _require_accepted(self, now: Clocks) -> None:
+        """No history lasts ten minutes, so a loss that was accepted in this boot still counts."""
+        for agent in self.agents.values():
+            loss = agent.record.accepted if agent.record else None
+            own = (
+                loss
+                and loss.clocks
+                and (loss.node, loss.clocks.boot) == (agent.copy.node, now.boot)
+            )
+            if agent.record and own and not holding(agent.record, agent.copy.node, now):
+                raise Violation(
+                    "clocks", f"the accepted loss on {agent.copy.node} no longer counts"
+                )
+
     async def _pulses(self) -> None:
         """At once on a change, and now and then."""
         world, place = self.world, self.place
@@ -117,7 +135,8 @@ class StorageService(Service):
             except TimeoutError:
                 pass
             self._changed.clear()
-            now = clock.wall_time()
+            now = clock.read()
+            self._require_accepted(now)
             said = MonitorPulse(
                 node=place.name,
                 boot=place.boot,

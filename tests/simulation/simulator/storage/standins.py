@@ -3,7 +3,6 @@ processes. All of it is found by the loop that is running."""
 
 import asyncio
 import logging
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +10,7 @@ from holdfast import clock
 from holdfast.local import proctable
 from holdfast.storage_replication.shell import record_store, reports
 from holdfast.storage_replication.shell.replicated import role, supervisor
+from holdfast.timing import Clocks
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.places import Service
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
 LOGS = ("storage", "volume", "links", "control", "notifier")
 POLL_INTERVAL = 0.1
-FIRST_DAY = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 def _loop() -> "VirtualLoop":
@@ -35,13 +34,8 @@ def _monotonic() -> float:
     return _loop().time()
 
 
-def _wall_time_ago(seconds: float) -> str:
-    then = FIRST_DAY + timedelta(seconds=_process().world.engine.now - seconds)
-    return then.isoformat(timespec="microseconds").replace("+00:00", "Z")
-
-
-def _wall_time() -> str:
-    return _wall_time_ago(0.0)
+def _read() -> Clocks:
+    return _process().world.clocks.read(_process())
 
 
 def _mint() -> str:
@@ -108,8 +102,7 @@ async def _gone(pid: int, within: float) -> bool:
 
 STANDINS: list[tuple[Any, str, Any]] = [
     (clock, "monotonic", _monotonic),
-    (clock, "wall_time", _wall_time),
-    (clock, "wall_time_ago", _wall_time_ago),
+    (clock, "read", _read),
     (record_store, "monotonic", _monotonic),
     (supervisor, "monotonic", _monotonic),
     (supervisor, "Process", Child),

@@ -2,9 +2,11 @@
 
 from tests.system.year.steps import (
     accidents,
+    administration,
     changes,
     copies,
     disasters,
+    following,
     guests,
     holders,
     keys,
@@ -13,15 +15,18 @@ from tests.system.year.steps import (
     routine,
     slowness,
     views,
+    witness,
 )
 from tests.system.year.table import TABLE
 
 __all__ = [
     "TABLE",
     "accidents",
+    "administration",
     "changes",
     "copies",
     "disasters",
+    "following",
     "guests",
     "holders",
     "keys",
@@ -30,4 +35,5 @@ __all__ = [
     "routine",
     "slowness",
     "views",
+    "witness",
 ]

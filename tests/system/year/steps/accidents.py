@@ -38,7 +38,7 @@ def _bear(site: Site, place: str, told: int, person: str = CLEAR) -> None:
     )
 
 
-@step(4, lambda model: each(place=model.places, slow=(False, False, False, True)))
+@step(3, lambda model: each(place=model.places, slow=(False, False, False, True)))
 def reboot(site: Site, place: str, slow: bool) -> None:
     site.loses(place)
     if slow:

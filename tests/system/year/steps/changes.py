@@ -174,7 +174,7 @@ def _changed(model: Model, app: str, **changes: int) -> Model:
 
 
 @step(
-    5,
+    4,
     lambda model: each(app=[one for one in APPS if one not in model.apps]),
     lambda model, app: model.with_apps({**model.apps, app: App()}),
     released=True,
@@ -195,7 +195,7 @@ def change_policy(site: Site, app: str) -> None:
 
 
 @step(
-    4,
+    3,
     lambda model: each(app=[one for one in model.apps if one in model.running]),
     lambda model, app: _changed(model, app, edition=3 - model.apps[app].edition),
 )
@@ -222,7 +222,7 @@ def _stop_for_removal(site: Site, app: str) -> None:
 
 
 @step(
-    5,
+    4,
     lambda model: when(model.earlier_apps is not None),
     lambda model: model.with_apps(model.earlier_apps),
 )

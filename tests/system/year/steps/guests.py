@@ -3,6 +3,7 @@
 from tests.system.apps import live_guest
 from tests.system.year.site import Site
 from tests.system.year.steps.accidents import reboot
+from tests.system.year.steps.following import follow
 from tests.system.year.table import step, when
 
 PROGRAMS = {
@@ -34,6 +35,7 @@ systemctl disable --now libvirtd; rm -f /var/lib/libvirt/images/erp*
 @step(1, lambda model: when(model.shared_key), lambda model: model.configured(adopted_once=True))
 def adopt_guest(site: Site) -> None:
     """A switchover, a drain and a reboot of its host keep the guest's boot and connection."""
+    follow(site)
     alpha, beta = site.hosts
     there = f"ssh root@{alpha.address()} holdfast"
     for host in site.hosts:

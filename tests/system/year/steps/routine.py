@@ -17,7 +17,7 @@ from tests.system.year.steps.evidence import acknowledge_losses, verify_backup
 from tests.system.year.table import each, step, when
 
 
-@step(4, lambda model: each(group=model.running), released=True)
+@step(3, lambda model: each(group=model.running), released=True)
 def switchover(site: Site, group: str) -> None:
     site.disturbs(groups=[group])
     was = site.owner(group)
@@ -27,7 +27,7 @@ def switchover(site: Site, group: str) -> None:
 
 
 @step(
-    4,
+    3,
     lambda model: each(group=() if model.stopped else model.running),
     lambda model, group: replace(model, stopped=model.stopped | {group}),
 )
@@ -37,7 +37,7 @@ def stop(site: Site, group: str) -> None:
 
 
 @step(
-    5,
+    4,
     lambda model: each(group=sorted(model.stopped)),
     lambda model, group: replace(model, stopped=model.stopped - {group}),
 )
@@ -56,7 +56,7 @@ def drain(site: Site, host: str, rebooted: bool) -> None:
     site.desk.run(f"holdfast node ready {host}")
 
 
-@step(3, lambda model: each(scope=("cluster", "network", *model.hosts, *model.running)))
+@step(2, lambda model: each(scope=("cluster", "network", *model.hosts, *model.running)))
 def maintenance(site: Site, scope: str) -> None:
     flag = f"--node {scope}" if scope in site.model.hosts else f"--group {scope}"
     flag = {"cluster": "", "network": "--network"}.get(scope, flag)
@@ -108,7 +108,10 @@ def doctor(site: Site) -> None:
     def finds(*expected: tuple[str, list[str]]) -> bool:
         said = witness.run("holdfast doctor --json || true", within=WITHIN)
         (site.folder / "doctor.json").write_text(said)
-        return _failing(said) == list(expected)
+        # `status` comes to name a planted mistake too.
+        return [found for found in _failing(said) if found[0] != "health" or not expected] == [
+            *expected
+        ]
 
     site.until("the doctor finds nothing", finds)
     beta.run("systemctl disable holdfast@recovery 2>&-")
@@ -219,7 +222,7 @@ def restore(site: Site, place: str) -> None:
             site.desk.run(f"holdfast volume members {action} {site.volume} {place}")
 
 
-@step(2, lambda model: each(host=HOSTS))
+@step(1, lambda model: each(host=HOSTS))
 def reinstall_package(site: Site, host: str) -> None:
     if host in site.view.runs["nginx"]:  # the package's own scripts restart it
         site.disturbs(groups=["nginx"])

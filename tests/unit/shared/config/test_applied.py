@@ -2,8 +2,6 @@
 
 import asyncio
 import contextlib
-import os
-import time
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -231,7 +229,7 @@ async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
     monkeypatch.setattr("holdfast.applied.follower.POLL_INTERVAL", 0.01)
     state, taken = place.home.state, []
     (place.service / ALIVE).touch()
-    os.utime(place.service / ALIVE, (0, time.time() + 3600))  # nobody renews it here
+    monkeypatch.setattr(restarts, "_SILENT", 3600.0)  # nobody renews it here
 
     async def loaded(number: int):
         def found():

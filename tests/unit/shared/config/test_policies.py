@@ -103,7 +103,7 @@ def test_groups_that_fit_but_not_without_a_node() -> None:
     )
     assert weaknesses(file) == [
         "the cluster could not survive the loss of alpha: g0 would have no place: "
-        "alpha and beta are lost, full, or kept apart from it"
+        "beta: of its capacity of 4 only 1 is free, and it takes 4"
     ]
     assert weaknesses(cluster(groups=3)) == [], "without capacities there is no limit"
 

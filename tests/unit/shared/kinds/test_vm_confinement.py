@@ -6,8 +6,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from holdfast.kinds.base import ActionFailed, Unable
-from holdfast.kinds.vm import apparmor, clone, clone_files, definition, rehearsal, selinux, tunnel
+from holdfast.kinds.base import ActionFailed, Trial, Unable
+from holdfast.kinds.vm import (
+    apparmor,
+    clone,
+    clone_files,
+    definition,
+    kind,
+    rehearsal,
+    selinux,
+    tunnel,
+)
 from holdfast.kinds.vm.section import VmResource
 from tests.system.volumes.tools import need, run
 from tests.unit.shared.kinds.test_vm_requirements import XML, answering
@@ -41,6 +50,17 @@ def rules(tmp_path, monkeypatch, answering):
 async def test_only_a_rule_for_all_sockets_counts(rules, rule, blocked):
     rules.write_text(f"  {rule}\n")
     assert bool(await apparmor.blocked("1")) == blocked
+
+
+async def test_a_standby_without_the_rule_is_not_ready(rules, answering):
+    domain = XML.format(NBD.format("/run/holdfast-erp.sock"))
+    answering(
+        f"*capabilities) echo '<model>apparmor</model>'; exit;; *dumpxml*) echo '{domain}'; exit"
+    )
+    guest, trial = VmResource(domain="erp"), Trial("beta", False, False, ("/",))
+    assert "AppArmor keeps QEMU" in await kind.obstacle(guest, trial)
+    rules.write_text("/run/holdfast-*.sock rw,\n")
+    assert "AppArmor" not in await kind.obstacle(guest, trial)
 
 
 async def test_debians_kernel_needs_no_rule(rules, tmp_path):

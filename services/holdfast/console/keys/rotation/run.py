@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
 
 from holdfast.client.connection import connected
+from holdfast.codes import Code
 from holdfast.config.model import VolumeResource
 from holdfast.console.config import retired
 from holdfast.console.config.verified import trusted
@@ -119,7 +120,8 @@ class Run:
     def _must_announce(self, status: StatusReply) -> bool:
         """Whether a route's second attempt could cost a lease, and nobody has announced work."""
         of_others = any(
-            (mark.kind, mark.scope) == ("maintenance", Scope.CLUSTER) and mark.reason != REASON
+            (mark.kind, mark.scope) == ("maintenance", Scope.CLUSTER)
+            and not Code.KEYS_ROTATE.phrase.search(mark.reason)
             for mark in status.marks
         )
         return not of_others and self._timing.stall < 2 * ROUTE_RETRY

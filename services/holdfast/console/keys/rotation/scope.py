@@ -21,7 +21,7 @@ def chosen(
     known = _holders_by_name(folder)
     for name in names:
         if name in key_list.shut_out(folder.path):
-            cure = "it has no keys to replace; docs/keys.md says how to admit it again"
+            cure = "it has no keys to replace; `holdfast manual keys` says how to admit it again"
             raise HoldfastError("this place is shut out", place=name, cure=cure)
         if name not in known:
             cure = f"one of: {', '.join(known)}"

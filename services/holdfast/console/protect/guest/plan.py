@@ -278,9 +278,15 @@ def warnings(plan: Plan, answers: preflight.Answers) -> Iterator[str]:
             if path.startswith("/dev/"):
                 yield f"{target}: {path} is not replicated, so it must be one device on all nodes"
     if guest.selinux and plan.destinations:
-        yield "SELinux may keep QEMU from the volumes on any node: see docs/protect-guest.md"
+        yield (
+            "SELinux may keep QEMU from the volumes on any node: "
+            "see `holdfast manual protect-guest`"
+        )
     elif guest.selinux and plan.stage == "new":
-        yield "SELinux may forbid its live migration and its rehearsal: see docs/protect-guest.md"
+        yield (
+            "SELinux may forbid its live migration and its rehearsal: "
+            "see `holdfast manual protect-guest`"
+        )
     if plan.stage == "new" and not plan.section.migrates_live():
         yield from not_live(plan, answers)
         yield (

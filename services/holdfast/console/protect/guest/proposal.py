@@ -13,7 +13,7 @@ from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.config.volumes import size_in_bytes
-from holdfast.console.protect import data_plan, firewalls, preflight, proposal
+from holdfast.console.protect import data_plan, firewalls, preflight, proposal, surveying
 from holdfast.console.protect.draft import Draft, Found, appended, as_name, without
 from holdfast.console.protect.guest import finding
 from holdfast.console.protect.guest import plan as plans
@@ -71,7 +71,7 @@ async def propose(
         for key, volume in plan.volumes.items():
             base = appended(base, data_plan.volume_section(plan.draft.volumes[key], volume)).text
         new = appended(base, plan.draft.section()).cluster
-        problems += [f"{one.problem}: {one.cure}" for one in refused(new)]
+        problems += [f"{one.problem}: {one.cure}" for one in refused(new, cluster)]
         problems += (await firewalls.closed_ports(bus, base, plan.draft))[0]
     # With a refusal, the reasons against a live migration would mostly repeat it.
     warnings = [] if problems else list(plans.warnings(plan, answers))
@@ -135,7 +135,7 @@ async def survey(bus: Bus, plan: Plan, nodes: list[str] | None = None) -> dict[s
         paths=[*copies, *guest.shared][:MOST],
         copy=copies[0] if copies else "",
     )
-    return dict(await proposal.ask(bus, asked, nodes or plan.draft.nodes))
+    return dict(await surveying.ask(bus, asked, nodes or plan.draft.nodes))
 
 
 def show(console: Console, proposed: Proposed) -> None:

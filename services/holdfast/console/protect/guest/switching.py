@@ -202,7 +202,7 @@ class Switch:
         except ActionFailed as error:
             if "Permission denied" not in str(error):
                 raise
-            hint = "AppArmor or SELinux may forbid it: see docs/protect-guest.md"
+            hint = "AppArmor or SELinux may forbid it: see `holdfast manual protect-guest`"
             raise ActionFailed(f"{error}; {hint}") from error
 
     async def _progress(self, target: str) -> tuple[int, int]:

@@ -27,7 +27,7 @@ SETTLE = 2.0
 STUCK = 20.0
 """Seconds after which a write is late for more than a change of the stream's leader."""
 ON_ITS_WAY = ("starting", "stopping")
-CURE = "see `The ownership records are lost` in docs/failures.md"
+CURE = "see `The ownership records are lost` in `holdfast manual failures`"
 
 
 def on_buckets_checked(step: Step, problem: str) -> None:
@@ -46,7 +46,7 @@ def on_buckets_checked(step: Step, problem: str) -> None:
             probe=ProbeName.RECORDS,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.OK if problem else Health.FAILED,
-            reason=problem[:1000] or "the buckets of the records are intact",
+            reason=problem or "the buckets of the records are intact",
         ),
         service_entity(state.place, "failover_decider"),
         state.buckets_signal,
@@ -59,7 +59,7 @@ def forbids(step: Step, view: GroupView) -> bool:
     """Whether the buckets are lost: what would be read or written there means nothing."""
     lost, signal = step.state.buckets_lost, step.state.buckets_signal
     if lost and signal is not None:
-        refuse(step, view, Refusal(Rule.BUCKETS_LOST, lost[:1000], signal, [signal.cause]))
+        refuse(step, view, Refusal(Rule.BUCKETS_LOST, lost, signal, [signal.cause]))
     return bool(lost)
 
 
@@ -90,7 +90,7 @@ def see_to(step: Step, view: GroupView) -> bool:
     record, obstacle = _rebuilt(state, view, step.now)
     contradiction = reports.contradiction(state, view)
     if record is None:
-        text = f"{contradiction}: {obstacle}; {CURE}"[:1000]
+        text = f"{contradiction}: {obstacle}; {CURE}"
         refuse(step, view, Refusal(Rule.RECORD_LOST, text, after, [after.cause]))
         return True
     now = f"{record.owner} runs it" if record.owner else "no node runs it"
@@ -98,7 +98,7 @@ def see_to(step: Step, view: GroupView) -> bool:
         f"{contradiction}. All its nodes were heard, and {now}: "
         "the record is rebuilt from their reports"
     )
-    refuse(step, view, Refusal(Rule.RECORD_REBUILT, text[:1000], after, [after.cause]))
+    refuse(step, view, Refusal(Rule.RECORD_REBUILT, text, after, [after.cause]))
     write(step, replace(step.group(view.group), done=after), record)
     return True
 

@@ -1,4 +1,4 @@
-"""One group's way through the phases of its record; docs/design/contracts.md has the table.
+"""One group's way through the phases of its record; docs/design/failover.md has the table.
 
 Nothing here relies on memory: a new leader reads the record and continues from its phase, sending
 the same orders under the same intent ids.
@@ -21,6 +21,7 @@ from holdfast.failover_decider.core.moves.writing import (
 )
 from holdfast.failover_decider.core.rules import (
     failures,
+    instances,
     planned,
     precautions,
     reboots,
@@ -94,6 +95,7 @@ def _active(step: Step, view: GroupView) -> None:
         failures.owner_lost_track,
         volume_unserved,
         planned.disabled,
+        instances.instance_failed,
         precautions.precaution,
         planned.misplaced,
         planned.failback,
@@ -107,6 +109,9 @@ def _noted(step: Step, view: GroupView) -> GroupView:
     down = report is not None and report.state in ("failed", "unknown")
     if report is not None and down != bool(view.down_since):
         view = replace(view, down_since=step.now if down else 0.0)
+        step.set_group(view)
+    if instances.refusal_is_over(step.state, view, step.now):
+        view = replace(view, refused=("", ""))
         step.set_group(view)
     return view
 

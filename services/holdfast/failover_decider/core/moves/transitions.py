@@ -46,7 +46,7 @@ def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
     if missing or elsewhere or choice.target is None:
         text = choice.nobody()
         if intent.failure:
-            text = f"{text}; last it failed on {intent.failure}"[:1000]
+            text = f"{text}; last it failed on {intent.failure}"
         text = constraints.waits_for(missing) if missing else elsewhere or text
         held = next_intent(step, view, finished, target=None)
         record = changed(view, phase=Phase.HELD, owner=None, boot=None, intent=held, reason=text)
@@ -68,7 +68,7 @@ def called_off(step: Step, view: GroupView, reason: str) -> None:
     intent, last = view.record.intent, view.record.last_migration
     assert intent is not None
     if intent.live:
-        reason = f"the live migration to {intent.target} was called off: {reason}"[:1000]
+        reason = f"the live migration to {intent.target} was called off: {reason}"
         last = replace(_one_more_failure(view), called_off=reason)
     _emit_failed(step, view, reason, runs_on=bool(intent.live))
     view = step.group(view.group)
@@ -85,7 +85,7 @@ def memory_lost(step: Step, view: GroupView, why: str) -> MigrationEnd:
 
 def _booted(view: GroupView, why: str) -> MigrationEnd:
     reason = f"the live migration lost the guest's memory: {why}"
-    return replace(_one_more_failure(view), booted=reason[:1000])
+    return replace(_one_more_failure(view), booted=reason)
 
 
 def _one_more_failure(view: GroupView) -> MigrationEnd:
@@ -136,7 +136,7 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
     assert record.owner is not None
     action, failure = _emit_failed(step, view, reason)
     view = no_longer_live(step, step.group(view.group), reason, logged=True)
-    description = f"{record.owner}: {reason}"[:1000]
+    description = f"{record.owner}: {reason}"
     if record.phase == Phase.STARTING:
         boots = list(filter(None, [record.boot]))
         if lease_ended and record.boot not in record.intent.excused:
@@ -156,13 +156,13 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
     intent = next_intent(step, view, action, cause=failure.cause)
     spared = failures.spared_because(step.state, view, step.now)
     if not step.state.cluster.nodes[record.owner].fence:
-        text = f"stop failed, and {record.owner} has no fence device: {reason}"[:1000]
+        text = f"stop failed, and {record.owner} has no fence device: {reason}"
         write(step, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
     elif spared:
-        text = failures.held_because(step.state, view, reason, spared)[:1000]
+        text = failures.held_because(step.state, view, reason, spared)
         write(step, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
     else:
-        text = f"stop failed: {reason}"[:1000]
+        text = f"stop failed: {reason}"
         write(step, view, changed(view, phase=Phase.FENCING, intent=intent, reason=text))
 
 
@@ -183,7 +183,7 @@ def _emit_failed(
             node=record.owner,
             epoch=record.epoch,
             step=action,
-            reason=reason[:1000],
+            reason=reason,
             runs_on=runs_on or msgspec.UNSET,
         ),
         group_entity(view.group),

@@ -218,7 +218,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         incident=made.incident,
         cause=made.cause,
         tried=decision.failed,
-        failure=decision.failure[:1000],
+        failure=decision.failure,
         origin=record.owner if decision.kind in ORDERLY else None,
         by_file=decision.by_file or _by_file_still(record, decision),
         unplanned=decision.unplanned,

@@ -169,7 +169,7 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
         else f"{one.device} would not fence {view.node} from {step.state.place}: {one.detail}"
         f"{_STILL if one.device in kept else ''}"
         for one in known.answers
-    )[:1000]
+    )
     alarm = known.alarm
     if bool(problem) != (alarm is not None):
         alarm = _signal(step, view, problem, alarm)

@@ -57,7 +57,7 @@ def both_running(view: NodeView, newcomer: Newcomer) -> str:
         f"two machines are running as {view.node}: {first}, which carries on, and {second}, which "
         "gets no lease and no orders. Was a copy of this host booted? Shut that one down, or stop "
         "Holdfast there and give it a name of its own"
-    )[:1000]
+    )
 
 
 def first_is_silent(view: NodeView, newcomer: Newcomer) -> str:
@@ -67,7 +67,7 @@ def first_is_silent(view: NodeView, newcomer: Newcomer) -> str:
         f"two machines were running as {view.node}: {first} is silent now, and {second} gets no "
         "orders. If the first is off for good and the second is the real host: `holdfast fence "
         f"confirm {view.node}`"
-    )[:1000]
+    )
 
 
 def _named(boot: str, machine: str) -> str:

@@ -68,7 +68,7 @@ def detail(proof: Proof, ttl: float) -> str:
     """What the proof rests on, in words; `ttl` in seconds."""
     match proof:
         case FencedOff():
-            return f"{', '.join(proof.devices) or proof.agent}: off"[:1000]
+            return f"{', '.join(proof.devices) or proof.agent}: off"
         case WatchdogExpired():
             return (
                 f"a majority has heard nothing from it for {ttl} s; {proof.timeout:g} s more have "
@@ -164,7 +164,7 @@ def _alarm(step: Step, view: NodeView, off: ReportedOff, reason: str) -> None:
             probe=ProbeName.FENCE,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
-            reason=f"{devices}: {reason}"[:1000],
+            reason=f"{devices}: {reason}",
             instance=off.proof.boot,
         ),
         node_entity(view.node),

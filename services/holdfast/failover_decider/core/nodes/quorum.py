@@ -4,13 +4,13 @@ The leader hears every voter with each renewal of its lease. A silent one moves 
 signal. Voters on a host that is suspected as a whole are left to `liveness`.
 """
 
+from holdfast.codes import Code
 from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.nodes.silence import leaves
 from holdfast.failover_decider.core.state import Cause, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.lease import LEADER_LEASE
-from holdfast.lease.voter import NO_MEMORY
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import Vote
@@ -25,11 +25,18 @@ def on_vote(step: Step, vote: Vote) -> None:
     step.state = replace(
         state, voters_heard={**state.voters_heard, vote.voter: step.now}, silent_voters=silent
     )
-    has_notice = vote.granted or vote.reason == NO_MEMORY  # whoever answers so does not count yet
+    # A voter without memory refuses, and does not count yet.
+    has_notice = vote.granted or Code.NO_MEMORY.applies(vote.code, vote.reason)
+    codes = state.notice_codes or {}
+    if has_notice and (vote.code or "") != codes.get(vote.voter, ""):
+        step.state = replace(step.state, notice_codes={**codes, vote.voter: vote.code or ""})
     if has_notice and vote.reason != state.notices.get(vote.voter, ""):
         others = {voter: notice for voter, notice in state.notices.items() if voter != vote.voter}
         notices = {**others, vote.voter: vote.reason} if vote.reason else others
         step.state = replace(step.state, notices=notices)
+        if vote.probes or vote.voter in (state.notice_probes or ()):
+            probes = {**(state.notice_probes or {}), vote.voter: vote.probes or []}
+            step.state = replace(step.state, notice_probes=probes)
     if vote.voter in state.silent_voters and state.leading:
         _signal(step, vote.voter, Health.OK, "it votes again", state.silent_voters[vote.voter])
 
@@ -48,6 +55,15 @@ def on_tick(step: Step) -> None:
         cause = _signal(step, voter, Health.FAILED, reason, None)
         silenced = {**step.state.silent_voters, voter: cause}
         step.state = replace(step.state, silent_voters=silenced)
+
+
+def silences(state: State, now: float) -> dict[str, float]:
+    """Return the seconds since the last vote of each voter that has not been missed."""
+    return {
+        voter: now - state.voters_heard.get(voter, 0.0)
+        for voter in state.cluster.cluster.all_voters()
+        if voter not in state.silent_voters and not _on_suspected_host(state, voter)
+    }
 
 
 def _on_suspected_host(state: State, voter: str) -> bool:

@@ -4,49 +4,21 @@ A group counts at its owner and, while it moves, at its target, too: so two deci
 cannot both take the last room, and what is kept apart never meets.
 """
 
-from holdfast.config.capacity import room
-from holdfast.config.machines import machine_of
+from holdfast.config.placement import Layout
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 
 UNDER_WAY = (Phase.FENCING, Phase.STOPPING, Phase.STARTING)
 
 
-def forbids(state: State, group: str, node: str) -> str | None:
-    """Why a required constraint keeps a group off a node; None when nothing does."""
-    for other in apart(state, group):
-        if node in _places(state.groups[other]):
-            return f"it must run apart from {other}, which is there"
-    for other in state.cluster.groups[group].together_with:
-        heading = _heading(state.groups[other])
-        if heading not in (None, node):
-            return f"it stays together with {other}, which is on {heading}"
-    left, load = free(state, group, node), state.cluster.groups[group].load
-    if left is not None and left < load:
-        capacity = state.cluster.nodes[node].capacity
-        return f"of its capacity of {capacity:g} only {left:g} is free, and it takes {load:g}"
-    return None
+def layout(state: State) -> Layout:
+    """Return where the groups are now, with the rules for placing a further one."""
+    return Layout(state.cluster, occupied(state))
 
 
-def misgivings(state: State, group: str, node: str) -> list[str]:
-    """Wishes that the node would not fulfil."""
-    policy, groups = state.cluster.groups[group], state.groups
-    found = [
-        f"it prefers to run apart from {other}, which is there"
-        for other in policy.prefer_apart_from
-        if node in _places(groups[other])
-    ]
-    machine, neighbours = machine_of(state.cluster, node), state.nodes.keys() - {node}
-    found += [
-        f"it prefers another machine than {other}, which is also on {machine}"
-        for other in dict.fromkeys([*apart(state, group), *policy.prefer_apart_from])
-        if any(machine_of(state.cluster, n) == machine for n in neighbours & _places(groups[other]))
-    ]
-    return found + [
-        f"it prefers to run with {other}, which is on {heading}"
-        for other in policy.prefer_together_with
-        if (heading := _heading(groups[other])) not in (None, node)
-    ]
+def occupied(state: State) -> dict[str, list[str]]:
+    """Return the nodes at which each group counts."""
+    return {group: _places(view) for group, view in state.groups.items()}
 
 
 def misplaced_because(state: State, view: GroupView) -> str | None:
@@ -70,25 +42,6 @@ def precaution_under_way(state: State) -> bool:
     records = [view.writing or view.record for view in state.groups.values()]
     ordered = (Phase.STOPPING, Phase.STARTING)  # fencing may wait for a person
     return any(one.precaution is not None and one.phase in ordered for one in records)
-
-
-def free(state: State, group: str, node: str) -> float | None:
-    """What other groups leave of a node's capacity; None: it has no limit."""
-    capacity = state.cluster.nodes[node].capacity
-    if capacity is None:
-        return None
-    used = sum(
-        state.cluster.groups[other].load
-        for other, view in state.groups.items()
-        if other != group and node in _places(view)
-    )
-    return room(capacity, used)
-
-
-def apart(state: State, group: str) -> list[str]:
-    """The groups that must not share a node with this one, whichever of the two says so."""
-    groups, own = state.cluster.groups, state.cluster.groups[group].apart_from
-    return [other for other, policy in groups.items() if other in own or group in policy.apart_from]
 
 
 def missing(state: State, group: str) -> list[str]:
@@ -136,18 +89,13 @@ def _migrates(view: GroupView) -> bool:
     return ends or record.migration is not None
 
 
-def _places(view: GroupView) -> set[str]:
+def _places(view: GroupView) -> list[str]:
     record = view.writing or view.record
-    found = {record.owner, _target(record)}
-    return {node for node in found if node is not None}
+    return [node for node in (record.owner, target(record)) if node is not None]
 
 
-def _heading(view: GroupView) -> str | None:
-    record = view.writing or view.record
-    return _target(record) or record.owner
-
-
-def _target(record: OwnershipRecord) -> str | None:
+def target(record: OwnershipRecord) -> str | None:
+    """Return the node that a move under way has reserved."""
     if record.intent is None or record.phase not in UNDER_WAY:
         return None
     return record.intent.target

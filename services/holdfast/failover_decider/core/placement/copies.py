@@ -10,14 +10,26 @@ from holdfast.config.volumes import CopiedVolume, ReachedVolume
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.wire.volumes import MemberPulse, VolumePulse
 
-NEEDS_ACCEPTANCE = "only an operator may accept that (`--accept-loss`)"
-
 
 def forbid(state: State, group: str, view: NodeView, *, orderly: bool = False) -> str | None:
     """Why a volume of the group cannot be promoted on a node; None when nothing is known.
 
     `orderly`: it is stopped first where it runs, and a copy that follows gets all by that.
     """
+    found = _obstacle(state, group, view, orderly)
+    return found and str(found)
+
+
+def lacks_writes(state: State, group: str, view: NodeView) -> bool:
+    """Return whether the reason that `forbid` gives is a loss that an operator may accept."""
+    return isinstance(_obstacle(state, group, view, orderly=False), _Loss)
+
+
+class _Loss(str):
+    """The reason against a copy that lacks writes."""
+
+
+def _obstacle(state: State, group: str, view: NodeView, orderly: bool) -> str | None:
     for name, volume in volumes(state, group):
         copy = view.copy(name)
         if copy is None:
@@ -29,7 +41,8 @@ def forbid(state: State, group: str, view: NodeView, *, orderly: bool = False) -
         if newer := _newer(state, view, copy):
             return f"its record of volume {name} is outdated (epoch {copy.record}): {newer}"
         if copy.standing == "behind" or _lags(state, view, volume, copy, orderly):
-            return f"its copy of volume {name} {_lacks(state, view, name, copy)}{_cure(copy)}"
+            lacks = _lacks(state, view, name, copy)
+            return _Loss(f"its copy of volume {name} {lacks}{_cure(copy)}")
     for name, _ in reached(state, group):
         seen = view.copy(name)
         if seen is None:
@@ -132,4 +145,4 @@ def _as_its_primary_sees_it(
 
 def _cure(copy: VolumePulse) -> str:
     whole = ", ".join(copy.in_sync)
-    return f"; {whole} has them all; {NEEDS_ACCEPTANCE}"
+    return f"; {whole} has them all; only an operator may accept that (`--accept-loss`)"

@@ -4,6 +4,7 @@ from holdfast.config.model import VolumeResource
 from holdfast.diagnosis import Diagnosis, Response, concerning, diagnose
 from holdfast.events.fields import Health
 from holdfast.failover_decider.core.state import NodeView, State
+from holdfast.probes import WORKED_ON
 from holdfast.wire import SignalSummary
 
 
@@ -32,6 +33,11 @@ def signals_for(state: State, node: NodeView, group: str) -> list[SignalSummary]
     resources = state.cluster.groups[group].resources.values()
     volumes = [one.volume for one in resources if isinstance(one, VolumeResource)]
     return concerning(signals, node.node, group, volumes)
+
+
+def worked_on(state: State, node: NodeView, group: str) -> bool:
+    """Return whether a person or a package has stopped a part of the group, or restarts it."""
+    return any(signal.probe in WORKED_ON for signal in signals_for(state, node, group))
 
 
 def failing(signals: list[SignalSummary]) -> Diagnosis | None:

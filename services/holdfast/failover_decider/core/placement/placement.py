@@ -6,6 +6,7 @@ from itertools import chain
 import msgspec
 
 from holdfast.config.model import VolumeResource
+from holdfast.config.placement import Options, entangled, place
 from holdfast.config.volume_check import copied
 from holdfast.diagnosis import advisory
 from holdfast.events.fields import Health, Layer, volume_entity
@@ -15,6 +16,10 @@ from holdfast.failover_decider.core.placement import constraints, copies, layers
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
+
+_WAITS_FOR_OTHERS = ("", Rule.REQUIRES, Rule.START_STOPPED)
+"""A group that is refused by any other rule may never start, so no node is kept for it."""
 
 
 class Choice(msgspec.Struct, frozen=True):
@@ -30,7 +35,7 @@ class Choice(msgspec.Struct, frozen=True):
 
     def nobody(self) -> str:
         """That no node may run it, and why each may not."""
-        return f"no node may run it: {self.reasons()}"[:1000]
+        return f"no node may run it: {self.reasons()}"
 
 
 def choose(
@@ -43,34 +48,117 @@ def choose(
     orderly: bool = False,
     against: Callable[[NodeView], str] | None = None,
 ) -> Choice:
-    """The wanted node if it may run the group, else the first of the group's preference that may.
+    """Return the wanted node if it may run the group, and else the best one that may.
 
-    Nodes whose copy of a volume lacks something come last, before them those with a failing layer,
-    those that are not ready, those in quarantine, degraded ones, then those that leave a wish open.
+    That is the first in the group's `nodes` that leaves a place for its followers and for the other
+    waiting groups. Nodes whose copy of a volume lacks something come last, before them those with a
+    failing layer, those that are not ready, those in quarantine, degraded ones, then those that
+    leave a wish open.
+
     `tried` are boots on which the group already failed in this move. `home` is where it ran before
     the move: it may go back there although somebody works on that node. `orderly`: it is stopped
     where it runs before it starts elsewhere. `against` gives further reasons that exclude a node.
     """
+    layout = constraints.layout(state)
     rejected: list[Alternative] = []
-    eligible: list[tuple[NodeView, list[list[str]]]] = []
+    fit: list[str] = []
+    eligible: dict[str, list[list[str]]] = {}
     for name in state.cluster.groups[group].nodes:
         view = state.nodes[name]
-        reason = _unfit(state, group, view, now, tried, home, orderly)
-        reason = reason or sites.forbid(state, group, name, wanted)
-        if reason is None and against is not None:
-            reason = against(view)[:1000] or None
-        if reason is None:
-            eligible.append((view, _drawbacks(state, group, view)))
+        unfit = _unfit(state, group, view, now, tried, home, orderly)
+        barred = unfit or sites.forbid(state, group, name, wanted)
+        if not barred and against is not None:
+            barred = against(view)
+        if not barred:
+            fit.append(name)
+        if reason := unfit or layout.reason(group, name) or barred:
+            rejected.append(_passed_over(name, reason))
         else:
-            rejected.append(Alternative(choice=name, rejected_because=reason))
+            eligible[name] = [*_drawbacks(state, group, view), layout.misgivings(group, name)]
     if not eligible:
         return Choice(None, rejected)
-    best, _ = min(eligible, key=lambda one: (one[0].node != wanted, *map(bool, one[1])))
-    for view, drawbacks in eligible:
-        if view is not best:
-            reasons = [*chain(*drawbacks), f"{best.node} comes before it"]
-            rejected.append(Alternative(choice=view.node, rejected_because=reasons[0]))
-    return Choice(best.node, rejected)
+    ranked = sorted(eligible, key=lambda name: (name != wanted, *map(bool, eligible[name])))
+    best: str | None = ranked[0]
+    if best != wanted and state.rules_of_1_1 and group in entangled(state.cluster):
+        planned = plan(state, now, {group: _ranks(state, group, fit)})
+        node = planned.pop(group, None)
+        best = node if node is None or node in eligible else best
+        if best is None and constraints.missing(state, group):
+            waits = constraints.waits_for(constraints.missing(state, group))
+            return Choice(None, rejected + [_passed_over(name, waits) for name in eligible])
+        for name in ranked[: ranked.index(best)] if best else ranked:
+            others = ", ".join(list(planned)[:8])
+            why = f"another choice suits the groups that are placed with it: {others}"
+            eligible[name].insert(0, [why if best else f"its place is needed for {others}"])
+    for name, drawbacks in eligible.items():
+        if name != best:
+            rejected.append(_passed_over(name, next(chain(*drawbacks), f"{best} comes before it")))
+    return Choice(best, rejected)
+
+
+def _passed_over(node: str, reason: str) -> Alternative:
+    return Alternative(choice=node, rejected_because=reason)
+
+
+def plan(state: State, now: float, asked: Options) -> dict[str, str]:
+    """Place the `asked` groups together with all that wait for a node, and with their followers."""
+    groups, places = state.cluster.groups, constraints.occupied(state)
+    tied = entangled(state.cluster)
+    names = [
+        name for name in groups if name in asked or (name in tied and _waits(state, name, now))
+    ]
+    options = {name: asked[name] if name in asked else able(state, name, now) for name in names}
+    for name in names:
+        places[name] = [node for node in places[name] if _lives(state, node, now)]
+    for leader in names:  # grows by each follower
+        for name, policy in groups.items():
+            if leader in policy.together_with and name not in options and places[name]:
+                # A group that runs nowhere joins a follower that has gone ahead, if it can.
+                there = places[name][-1]
+                joins = not places[leader] and there in options[leader]
+                options[name] = {there: ()} if joins else able(state, name, now)
+                names.append(name)
+    new = [name for name in names if not state.groups[name].record.epoch]
+    return place(state.cluster, places, {g: options[g] for g in groups if g in options}, new)
+
+
+def _waits(state: State, group: str, now: float) -> bool:
+    """Return whether the group is to start as soon as it has a node and what it requires."""
+    view = state.groups[group]
+    record = view.writing or view.record
+    if record.ordered_down and not (record.intent and record.intent.by_file):
+        return False
+    if not state.cluster.groups[group].enabled or view.refused[0] not in _WAITS_FOR_OTHERS:
+        return False
+    if record.owner is None or record.phase == Phase.FENCING:
+        return constraints.target(record) is None
+    return record.phase == Phase.ACTIVE and not _lives(state, record.owner, now)
+
+
+def _lives(state: State, node: str, now: float) -> bool:
+    return node in state.nodes and alive(state, state.nodes[node], now)
+
+
+def able(state: State, group: str, now: float) -> dict[str, tuple[bool, ...]]:
+    """Return the nodes that could run the group if no other group were there, with their ranks."""
+    record = state.groups[group].writing or state.groups[group].record
+    tried = record.intent.tried if record.intent and record.phase == Phase.HELD else []
+    fit = [
+        name
+        for name in state.cluster.groups[group].nodes
+        if not _unfit(state, group, state.nodes[name], now, tried, None, False)
+        and not sites.forbid(state, group, name, None)
+    ]
+    return _ranks(state, group, fit)
+
+
+def _ranks(state: State, group: str, nodes: list[str]) -> dict[str, tuple[bool, ...]]:
+    """Return which drawbacks each node has. No group takes a worse copy to suit other groups."""
+    ranks = {name: tuple(map(bool, _drawbacks(state, group, state.nodes[name]))) for name in nodes}
+    whole = {name: rank for name, rank in ranks.items() if not rank[0]}
+    if whole != ranks and all(constraints.layout(state).forbids(group, name) for name in whole):
+        return ranks
+    return whole
 
 
 def alive(state: State, view: NodeView, now: float) -> bool:
@@ -119,6 +207,7 @@ def why_not(state: State, group: str, node: str, now: float, *, asked: bool = Fa
     """Why a node may not run a group now; empty if it may. `asked`: by an operator's switchover."""
     across = asked and node in state.cluster.distant_from(state.groups[group].record.owner or "")
     unfit = _unfit(state, group, state.nodes[node], now, [], None, orderly=across)
+    unfit = unfit or constraints.layout(state).reason(group, node)
     return unfit or sites.forbid(state, group, node, node if asked else None) or ""
 
 
@@ -149,13 +238,13 @@ def _unfit(
         return "it runs there now" if runs else "the group already failed there"
     if unable := _unable(state, group, view, now):
         return f"it cannot run there: {unable}"
+    if (own := view.report(group)) and own.instance_failure:
+        return own.instance_failure
     work = marked(state, "maintenance", Scope.NODE, view.node)
     if work is not None and view.node != home:
         return f"it is in maintenance: {work.reason}"
-    return (
-        _without_storage(state, group, view)
-        or copies.forbid(state, group, view, orderly=orderly)
-        or constraints.forbids(state, group, view.node)
+    return _without_storage(state, group, view) or copies.forbid(
+        state, group, view, orderly=orderly
     )
 
 
@@ -195,8 +284,7 @@ def doubts(state: State, group: str, view: NodeView) -> list[str]:
 
 def _drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
     """What speaks against a node that may run the group, the weightiest first."""
-    wishes = constraints.misgivings(state, group, view.node)
-    return [*_grave_drawbacks(state, group, view), _complaints(view), wishes]
+    return [*_grave_drawbacks(state, group, view), _complaints(view)]
 
 
 def _grave_drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
@@ -205,10 +293,11 @@ def _grave_drawbacks(state: State, group: str, view: NodeView) -> list[list[str]
     mark = marked(state, "quarantine", Scope.NODE, view.node)
     quarantine = [f"it is in quarantine: {mark.reason}"] if mark else []
     report = view.report(group)
+    doubt = report and (report.obstacle or (report.instance and report.instance.problem))
     return [
         copies.misgivings(state, group, view),
         [failing.text] if failing else [],
-        [f"it is not ready: {report.obstacle}"] if report and report.obstacle else [],
+        [f"it is not ready: {doubt}"] if doubt else [],
         quarantine,
     ]
 

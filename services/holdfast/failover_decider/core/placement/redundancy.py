@@ -7,7 +7,14 @@ alarm, and limits admission and fencing.
 from collections.abc import Iterator
 
 from holdfast.config import machines
-from holdfast.failover_decider.core.placement.placement import Choice, choose, only_failed_standbys
+from holdfast.failover_decider.core.placement import sites
+from holdfast.failover_decider.core.placement.placement import (
+    Choice,
+    able,
+    choose,
+    only_failed_standbys,
+    plan,
+)
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
@@ -25,12 +32,12 @@ def losses(state: State, now: float) -> dict[str, str]:
         if owns and (why := machines.without_proof(state.cluster, node)):
             without[""] = why  # it holds for all of the node's groups
         if without:
-            found[node] = "; ".join(without.values())[:1000]
+            found[node] = "; ".join(without.values())
     for machine, places in machines.named(state.cluster).items():
         for place, why in _with_machine(state, places, now):
             if why not in found.get(place, ""):
                 text = f"with machine {machine} ({', '.join(places)}), {why}"
-                found[place] = "; ".join(filter(None, [found.get(place), text]))[:1000]
+                found[place] = "; ".join(filter(None, [found.get(place), text]))
     return found
 
 
@@ -54,23 +61,32 @@ def homeless(state: State, node: str, now: float) -> dict[str, str]:
 
 
 def _homeless(state: State, lost: list[str], now: float) -> dict[str, str]:
-    theirs = [view for view in state.groups.values() if view.record.owner in lost]
-    groups = dict(state.groups)
-    for view in theirs:
-        groups[view.group] = GroupView(view.group, OwnershipRecord(group=view.group))
+    theirs = [view.group for view in state.groups.values() if view.record.owner in lost]
+    if not theirs:
+        return {}
+    ownerless = {name: GroupView(name, OwnershipRecord(group=name, epoch=1)) for name in theirs}
     without = replace(
-        state,
+        sites.release(state, theirs),
         nodes=state.nodes | {node: NodeView(node) for node in lost},
-        groups=groups,
-        rebuilt_on={},
+        groups=state.groups | ownerless,
     )
+    if state.rules_of_1_1:
+        planned = plan(without, now, {name: able(without, name, now) for name in theirs})
+        moved = {
+            name: placed_on(without.groups[name], node)
+            for name, node in planned.items()
+            if without.groups[name].record.owner is None
+        }
+        without = replace(without, groups=without.groups | moved)
+        theirs = [name for name in theirs if name not in planned]
     found = {}
-    for view in theirs:
-        choice = choose(without, view.group, now, [])
+    for name in theirs:
+        choice = choose(without, name, now, [])
         if choice.target is None:
-            found[view.group] = f"{view.group} would have no place ({_elsewhere(choice, lost)})"
-        placed = placed_on(without.groups[view.group], choice.target)
-        without = replace(without, groups={**without.groups, view.group: placed})
+            found[name] = f"{name} would have no place ({_elsewhere(choice, lost)})"
+        else:
+            placed = placed_on(without.groups[name], choice.target)
+            without = replace(without, groups={**without.groups, name: placed})
     return found
 
 

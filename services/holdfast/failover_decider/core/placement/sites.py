@@ -6,11 +6,11 @@ replaced by a rescue there, so the group waits until that host is heard.
 
 from collections.abc import Iterable
 
+from holdfast.config.capacity import DISTANT
 from holdfast.failover_decider.core.state import State
 from holdfast.structs import replace
 from holdfast.wire import Pulse, RecoveryPulse
 
-DISTANT = "it is at another site, to which only an operator moves a group"
 _RUNS = ("starting", "active", "recovering")
 
 

@@ -6,10 +6,11 @@ earlier one of that name, which the shell passes along.
 
 from holdfast.applied.signed import signed
 from holdfast.config.capacity import refused
+from holdfast.config.comparison import same
 from holdfast.config.live import fixed, with_live
 from holdfast.config.model import ClusterFile
 from holdfast.events.system import ConfigurationApplied, OperatorRequest
-from holdfast.failover_decider.core.messages import Configured
+from holdfast.failover_decider.core.messages import Configured, DevicesTimed
 from holdfast.failover_decider.core.moves import writing
 from holdfast.failover_decider.core.nodes import device_checks
 from holdfast.failover_decider.core.state import GroupView, State
@@ -47,7 +48,7 @@ def objection(state: State, own: ClusterFile, new: ClusterFile) -> str:
         if node.recovery is not None and not node.recovery.follows
     ]
     found += [f"{one.key} {one.problem}: {one.cure}" for one in fixed(own, new)]
-    found += [f"{one.problem}: {one.cure}" for one in refused(new)]
+    found += [f"{one.problem}: {one.cure}" for one in refused(new, own)]
     found += [
         f"group {view.group} may still be running, and would be left unmanaged: run `holdfast "
         f"stop {view.group}` first"
@@ -94,10 +95,23 @@ def difference(wanted: Configuration, old: ClusterFile, new: ClusterFile) -> Con
         reason=wanted.reason,
         added=[name for name in new.groups if name not in both],
         changed=[
-            name for name in new.groups if name in both and old.groups[name] != new.groups[name]
+            name
+            for name in new.groups
+            if name in both and not same(old.groups[name], new.groups[name])
         ],
         removed=[name for name in old.groups if name not in both],
     )
+
+
+def on_devices_timed(step: Step, timed: DevicesTimed) -> None:
+    """Use these times from now on, so that no order expires while its agent may still run."""
+    cluster = step.state.cluster
+    node = cluster.nodes.get(timed.node)
+    if node is None or len(node.fence) != len(timed.seconds):
+        return
+    fence = [replace(one, timeout=s) for one, s in zip(node.fence, timed.seconds, strict=True)]
+    nodes = {**cluster.nodes, timed.node: replace(node, fence=fence)}
+    step.state = replace(step.state, cluster=replace(cluster, nodes=nodes))
 
 
 def on_configured(step: Step, happened: Configured) -> None:

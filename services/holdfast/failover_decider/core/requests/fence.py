@@ -7,6 +7,7 @@ leader that received it knows it: after a change of leader the operator checks a
 must still revoke its lease: an operator who is wrong about a live node is refused.
 """
 
+from holdfast.codes import Code, Coded, code_of
 from holdfast.events.fields import node_entity
 from holdfast.events.ownership import DecisionRefused
 from holdfast.events.system import OperatorRequest
@@ -48,12 +49,11 @@ def on_fence_asked(step: Step, asked: FenceAsked) -> None:
         step.set_node(replace(view, off=request.boot))
         step.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
         return
-    reason = _against(step, view, request)
-    if reason:
+    if reason := _against(step, view, request):
         rule = _RULES[request.action]
         refused = DecisionRefused(group=None, node=view.node, rule=rule, reason=reason)
         step.emit(refused, node_entity(view.node), root)
-        step.do(Answer(asked.number, Refused(reason=reason)))
+        step.do(Answer(asked.number, Refused(reason=reason, code=code_of(reason))))
         return
     assert view.suspicion is not None
     if request.action == "allow":
@@ -89,7 +89,7 @@ def _against(step: Step, view: NodeView, request: FenceRequest) -> str:
     if suspicion is None:
         return "it is alive, and no fencing is pending"
     if suspicion.proof is not None and not isinstance(suspicion.proof, LeaseExpired):
-        return "it is proven off already"
+        return Coded("it is proven off already", Code.NEEDLESS)
     if request.action == "allow":
         held = fencing.wanted_off(step.state, view.node) and restraint(step.state, view, step.now)
         return "" if held else "no order to switch it off is held back"

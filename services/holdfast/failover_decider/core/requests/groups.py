@@ -108,7 +108,7 @@ def judge(
     )
     if choice.target is None or (request.target and choice.target != request.target):
         reason = f"no node may run it: {choice.reasons(request.target)}"
-        return Refusal(rule, reason[:1000], root)
+        return Refusal(rule, reason, root)
     decision = replace(chosen(rule, kind, first, choice, root), offline=offline)
     if refusal := live.refusal(state, view, decision, now):
         return refusal
@@ -144,7 +144,7 @@ def _impossible(state: State, view: GroupView, request: GroupRequest, now: float
         "switchover": {Phase.ACTIVE},
     }[request.action]
     if state.buckets_lost:
-        return state.buckets_lost[:1000]
+        return state.buckets_lost
     if view.writing is not None or not (state.records_loaded and state.buckets_checked):
         return "a change of this group is under way"
     if unmanaged.owner_unknown(state, view):
@@ -159,7 +159,7 @@ def _impossible(state: State, view: GroupView, request: GroupRequest, now: float
     if request.action == "start" and not state.cluster.groups[view.group].enabled:
         return DISABLED
     if request.action == "start" and record.owner is not None and not retry:
-        return f"its stop is not confirmed on {record.owner}: {record.reason}"[:1000]
+        return f"its stop is not confirmed on {record.owner}: {record.reason}"
     if request.action == "stop":
         if record.owner is None and record.ordered_down:
             return f"it is stopped: {record.reason}"

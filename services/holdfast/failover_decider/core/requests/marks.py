@@ -5,6 +5,7 @@ The reply says that the change is being stored. It counts once it is stored, whi
 
 import msgspec
 
+from holdfast.codes import Code, Coded, code_of
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core import overrides
 from holdfast.failover_decider.core.messages import Answer, OverrideAsked
@@ -20,7 +21,7 @@ from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
 from holdfast.wire.changes import request_event
-from holdfast.wire.leases import LONGEST_WORK
+from holdfast.wire.leases import LONGEST_SITE_WORK, LONGEST_WORK
 
 
 def on_override_asked(step: Step, asked: OverrideAsked) -> None:
@@ -29,7 +30,8 @@ def on_override_asked(step: Step, asked: OverrideAsked) -> None:
     early = _too_early(step, request)
     reason = early or _impossible(step, request)
     if reason is not None:
-        step.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
+        refusal = Refused(reason=reason, transient=early is not None, code=code_of(reason))
+        step.do(Answer(asked.number, refusal))
         return
     root = step.emit(request_event(request), overrides.entity(Scope(request.scope), request.name))
     match request:
@@ -62,12 +64,14 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
     match request:
         case MaintenanceRequest(drain=True, scope=scope) if scope != Scope.NODE:
             return f"only a node can be drained, not a {scope}"
+        case MaintenanceRequest(action="on", main_site=True) if not state.cluster.distant():
+            return "the cluster has no distant host: see `holdfast manual second-site`"
         case MaintenanceRequest(action="on", network=True, scope=scope, seconds=seconds) if (
-            scope != Scope.CLUSTER or not seconds or seconds > LONGEST_WORK
+            scope != Scope.CLUSTER or not seconds or seconds > _longest(request)
         ):
+            what = "work at the main site" if request.main_site else "network maintenance"
             return (
-                f"network maintenance applies to the whole cluster, for {LONGEST_WORK / 3600:g} h "
-                "at most"
+                f"{what} applies to the whole cluster, for {_longest(request) / 3600:g} h at most"
             )
         case MaintenanceRequest(action="on", scope=scope, name=name):
             if name not in _names(state, scope):
@@ -75,14 +79,19 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
             return _in_the_way(step, request)
         case MaintenanceRequest(scope=scope, name=name):
             known = marked(state, "maintenance", scope, name)
-            return None if known else f"{scope} {name} is not in maintenance"
+            return None if known else Coded(f"{scope} {name} is not in maintenance", Code.NEEDLESS)
         case ClearRequest(scope=scope, name=name):
             if marked(state, "quarantine", Scope(scope), name):
                 return None
             view = state.groups.get(name) if scope == "group" else None
             failed = view is not None and (_forgiven(view) or _unrestored(state, view))
             differs = view is not None and _differs(state, name)
-            return None if failed or differs else f"{scope} {name} has no failures to clear"
+            needless = Coded(f"{scope} {name} has no failures to clear", Code.NEEDLESS)
+            return None if failed or differs else needless
+
+
+def _longest(request: MaintenanceRequest) -> float:
+    return LONGEST_SITE_WORK if request.main_site else LONGEST_WORK
 
 
 def _in_the_way(step: Step, request: MaintenanceRequest) -> str | None:
@@ -90,11 +99,13 @@ def _in_the_way(step: Step, request: MaintenanceRequest) -> str | None:
     other: the leases that last without the network, or the peace of what is worked on for longer.
     """
     known = marked(step.state, "maintenance", request.scope, request.name)
-    if known is None or known.network == request.network:
+    wanted = (request.network, bool(request.main_site))
+    if known is None or (known.network, bool(known.hosts)) == wanted:
         return None
     ends = overrides.left(step.state.overrides, known, step.now)
     lasts = "until it is ended" if ends is None else f"for {ends / 60:.0f} min more"
     what = "the network is in maintenance" if known.network else "the cluster is in maintenance"
+    what = "the main site is in maintenance" if known.hosts else what
     return (
         f"{what} {lasts} ({known.reason[:200]}), and this would end that: wait, or end it first "
         "with `holdfast maintenance off`"
@@ -128,6 +139,7 @@ def _maintain(step: Step, request: MaintenanceRequest, root: Cause) -> None:
             left=request.seconds,
             drained=request.drain,
             network=request.network,
+            hosts=step.state.cluster.distant() if request.main_site else msgspec.UNSET,
         ),
     )
 

@@ -6,6 +6,7 @@ yet, and tells the next leader whether the group has moved since. It is removed 
 own record holds the move.
 """
 
+from holdfast.codes import Code, Coded, code_of
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import DecisionRefused
 from holdfast.failover_decider.core import overrides
@@ -38,7 +39,7 @@ def on_asked(step: Step, asked: ScheduleAsked) -> None:
     stored = step.state.overrides.stored.switchovers
     known = next((one for one in stored if one.group == request.group), None)
     if reason := _impossible(step, request, known, asked.wall):
-        step.do(Answer(asked.number, Refused(reason=reason)))
+        step.do(Answer(asked.number, Refused(reason=reason, code=code_of(reason))))
         return
     root = step.emit(request_event(request), group_entity(request.group))
     if request.at is None:
@@ -91,7 +92,7 @@ def _due(step: Step, one: Switchover, *, late: bool) -> None:
         overrides.unschedule(step, one, _cause_of(one), needless)
     elif late:
         why = verdict.reason if isinstance(verdict, Refusal) else "no decider could act in time"
-        reason = f"not begun within {GRACE / 60:.0f} min of {utc(one.at)}: {why}"[:1000]
+        reason = f"not begun within {GRACE / 60:.0f} min of {utc(one.at)}: {why}"
         missed = DecisionRefused(
             group=one.group, node=None, rule=Rule.SCHEDULED_SWITCHOVER, reason=reason, evidence=[]
         )
@@ -145,7 +146,7 @@ def _impossible(step: Step, request: ScheduleRequest, known: Switchover | None, 
     if known is not None and _decided(state, known):
         return f"the scheduled switchover of {name} has just begun"
     if request.at is None:
-        return "" if known else f"no switchover of {name} is scheduled"
+        return "" if known else Coded(f"no switchover of {name} is scheduled", Code.NEEDLESS)
     if name not in state.groups:
         return f"there is no group {name} in the cluster file"
     if request.at <= wall:

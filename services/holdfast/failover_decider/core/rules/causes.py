@@ -4,6 +4,7 @@ No pulse carries a signal about a host that is lost or shuts down. The decider s
 found as a signal, and that is diagnosed like any other.
 """
 
+from holdfast.codes import Code
 from holdfast.diagnosis import Cause as Named
 from holdfast.diagnosis import Diagnosis, diagnose
 from holdfast.events.fields import Health, Layer, group_entity, node_entity
@@ -17,7 +18,6 @@ from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, SignalSummary
-from holdfast.wire.pulses import LEASE_PASSED
 
 _OF_A_FAILURE = (Rule.FAILED_AT_OWNER, Rule.NO_OTHER_NODE)
 _OF_MEMORY = (ProbeName.MEMORY, ProbeName.PRESSURE.of("memory"), ProbeName.OOM.of("host"))
@@ -49,10 +49,10 @@ def behind(state: State, view: GroupView, rule: Rule, after: Cause) -> CauseDiag
             stopped = f"it stopped {view.group} when its lease ended or a shutdown began"
             return replace(_of_the_host(owner, ProbeName.LEASE, stopped, after), group=view.group)
         case Rule.OWNER_STOPPED_IT | Rule.FAILED_AT_OWNER | Rule.NO_OTHER_NODE if (
-            report is not None and report.reason == LEASE_PASSED
+            report is not None and Code.LEASE_PASSED.applies(report.code, report.reason)
         ):
             return replace(
-                _of_the_host(owner, ProbeName.LEASE, LEASE_PASSED, after), group=view.group
+                _of_the_host(owner, ProbeName.LEASE, report.reason, after), group=view.group
             )
         case Rule.VOLUME_UNSERVED | Rule.REPORT_ONLY:
             signal = volumes.unusable(state, view.group, owner)
@@ -98,7 +98,7 @@ def _of_the_host(owner: NodeView, probe: ProbeName, reason: str, seen: Cause) ->
         return found
     return replace(
         found,
-        reason=f"{found.reason}; its last signals said that {before.text}"[:1000],
+        reason=f"{found.reason}; its last signals said that {before.text}",
         signals=[*found.signals, *(one.event for one in before.evidence)],
     )
 

@@ -203,7 +203,7 @@ def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
     after = _cause_of(state, view, report)
     kind, choice = onward(state, view, now, [owner.boot] if owner.boot else [])
     decision = chosen(Rule.STOP_FAILED_THERE, kind, Phase.FENCING, choice, after)
-    return replace(decision, reason=f"stop failed: {report.reason}"[:1000])
+    return replace(decision, reason=f"stop failed: {report.reason}")
 
 
 def owner_lost_track(state: State, view: GroupView, now: float) -> Verdict:

@@ -31,7 +31,7 @@ def permitted(state: State, view: GroupView, verdict: Verdict) -> Verdict:
         return verdict
     reason = f"{mark.scope} {mark.name} is in maintenance: {mark.reason}"
     text = f"{verdict.rule} would apply, but {reason}"
-    return Refusal(Rule.IN_MAINTENANCE, text[:1000], verdict.after, verdict.evidence)
+    return Refusal(Rule.IN_MAINTENANCE, text, verdict.after, verdict.evidence)
 
 
 def over(state: State, view: GroupView) -> Mark | None:

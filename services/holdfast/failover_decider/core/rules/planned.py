@@ -10,7 +10,7 @@ from holdfast.config.model import Group
 from holdfast.config.window import parse, time_zone
 from holdfast.events.ownership import MoveKind
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement import constraints, layers
 from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
 from holdfast.failover_decider.core.rules import live, retry
 from holdfast.failover_decider.core.rules.sound_hosts import recently_left
@@ -41,6 +41,8 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     owner, report = owner_of(state, view), current_report(state, view, now)
     if report is None or report.state != "active" or owner.seen is None:
         return None
+    if layers.worked_on(state, owner, view.group):
+        return None
     if now - view.phase_since < MISPLACED_FOR or constraints.missing(state, view.group):
         return None
     avoid = [*view.record.avoid, *filter(None, [owner.boot])]
@@ -49,7 +51,7 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     )
     if choice.target is None:
         text = f"{reason}; no node may run it instead: {choice.reasons()}"
-        return Refusal(Rule.MISPLACED, text[:1000], owner.seen, [owner.seen.cause])
+        return Refusal(Rule.MISPLACED, text, owner.seen, [owner.seen.cause])
     refusal = retry.too_often(state, view, now, owner.seen, healthy=True)
     after = state.nodes[choice.target].seen or owner.seen
     return refusal or chosen(Rule.MISPLACED, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
@@ -66,9 +68,10 @@ def failback(state: State, view: GroupView, now: float) -> Verdict:
         name
         for name in _before(policy, view.record.owner)
         if _trusted(state, state.nodes[name], now, policy.failback_after)
+        and _instance_trusted(state.nodes[name], view.group, policy.failback_after)
         and not recently_left(state, view, state.nodes[name], now)
     ]
-    if not ready:
+    if not ready or layers.worked_on(state, owner_of(state, view), view.group):
         return None
     report = current_report(state, view, now)
     if report is None or report.state != "active" or constraints.missing(state, view.group):
@@ -103,6 +106,12 @@ def _trusted(state: State, view: NodeView, now: float, seconds: float) -> bool:
     return marked(state, "quarantine", Scope.NODE, view.node) is None
 
 
+def _instance_trusted(node: NodeView, group: str, seconds: float) -> bool:
+    """Return whether the instance that the group follows, if any, has worked for so long."""
+    instance = report.instance if (report := node.report(group)) else None
+    return not instance or (not instance.problem and node.clock - instance.since >= seconds)
+
+
 def stays_down(state: State, view: GroupView) -> bool:
     """Whether nothing starts it: the file says so now, or an operator did."""
     return not state.cluster.groups[view.group].enabled or stopped_by_operator(view.record)
@@ -122,7 +131,7 @@ def disabled(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if above := constraints.dependents(state, view.group):
         text = f"{DISABLED}, but {', '.join(above)} requires it and runs"
-        return Refusal(Rule.DISABLED, text[:1000], owner.seen, [owner.seen.cause])
+        return Refusal(Rule.DISABLED, text, owner.seen, [owner.seen.cause])
     nowhere = Choice(target=None, alternatives=[])
     stop = chosen(Rule.DISABLED, MoveKind.STOP, Phase.STOPPING, nowhere, owner.seen)
     return replace(stop, by_file=True)

@@ -11,7 +11,7 @@ from enum import Enum
 from holdfast.diagnosis import Cause as Named
 from holdfast.diagnosis import Diagnosis, Response, diagnose
 from holdfast.events.fields import Health
-from holdfast.events.ownership import MoveKind
+from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement import constraints, copies, layers
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import maintenance, retry, volumes
@@ -26,10 +26,10 @@ from holdfast.failover_decider.core.rules.verdicts import (
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.ownership import Phase, Precaution
 from holdfast.probes import ProbeName
+from holdfast.prose import shortened
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
-from holdfast.wire.pulses import FAILED_REHEARSAL
 
 RULES = (Rule.HOST_FAILING, Rule.NOISY_NEIGHBOUR, Rule.NO_SOUND_HOST, Rule.PRECAUTION_TRIED)
 LASTS = 5.0
@@ -112,6 +112,8 @@ def _judge(state: State, view: GroupView, now: float) -> Verdict | _Later:
         return None
     if constraints.missing(state, view.group) or _moves_with_another(state, view, now):
         return None
+    if layers.worked_on(state, owner_of(state, view), view.group):
+        return None
     if not has_lasted(state, view, found) or _another_goes_first(state, now):
         return _Later.WAIT
     after, boot = Cause(found.signal.incident, found.signal.event), view.record.boot or ""
@@ -124,8 +126,8 @@ def _judge(state: State, view: GroupView, now: float) -> Verdict | _Later:
         return Refusal(Rule.PRECAUTION_TRIED, text[-1000:], after, evidence)
     choice = sound_host(state, view, found, now)
     if choice.target is None:
-        text = f"{found.text[:400]}; no other host is better: {choice.reasons()}"[:1000]
-        if FAILED_REHEARSAL in text:
+        text = shortened(f"{found.text[:400]}; no other host is better: {choice.reasons()}")
+        if any(_rehearsal_failed(state, view, other) for other in choice.alternatives):
             text = (
                 f"{text[:700]}. Correct that node and repeat `holdfast rehearse {view.group}`; "
                 f"`holdfast switchover {view.group}` moves the group anyway"
@@ -190,6 +192,13 @@ def _another_goes_first(state: State, now: float) -> bool:
         if node.recovery is not None and alive(state, node, now)
         for report in node.recovery.groups
     )
+
+
+def _rehearsal_failed(state: State, view: GroupView, other: Alternative) -> bool:
+    """Return whether the node was passed over for what made its last rehearsal fail."""
+    report = state.nodes[other.choice].report(view.group)
+    last = report.rehearsal if report else None
+    return last.outcome == "failed" and last.reason in other.rejected_because if last else False
 
 
 def _as_said_before(view: GroupView, reason: str) -> str:

@@ -74,7 +74,7 @@ def owner_booting(state: State, view: GroupView, now: float, after: Cause) -> Re
     waits = booting(owner, now)
     if not (waits and rebooted(owner, view.record)) or now - owner.boot_since < state.timing.ttl:
         return None
-    return Refusal(Rule.OWNER_BOOTING, f"{owner.node} is booting: {waits}"[:1000], after)
+    return Refusal(Rule.OWNER_BOOTING, f"{owner.node} is booting: {waits}", after)
 
 
 def unconfirmed(state: State, view: GroupView, now: float) -> str:
@@ -113,7 +113,7 @@ def owner_leaves(state: State, view: GroupView, now: float) -> Verdict:
     waits = constraints.waits_for(missing) if missing else reports.runs_somewhere(state, view, now)
     choice = choose(state, view.group, now, [], orderly=alive(state, owner, now))
     if waits or choice.target is None:
-        why = f"{owner.node} was shut down; {waits or choice.nobody()}"[:1000]
+        why = f"{owner.node} was shut down; {waits or choice.nobody()}"
         return replace(chosen(Rule.OWNER_LEAVES, kind, Phase.HELD, nobody, after), reason=why)
     return chosen(Rule.OWNER_LEAVES, kind, Phase.STARTING, choice, after)
 

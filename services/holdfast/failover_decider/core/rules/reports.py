@@ -14,7 +14,7 @@ def runs_somewhere(state: State, view: GroupView, now: float) -> str:
     for node, report in of_group(state, view.group):
         if node.node != view.record.owner and report.state != "stopped" and alive(state, node, now):
             why = f": {report.reason}" if report.reason else ""
-            return f"{node.node} reports it as {report.state}, at epoch {report.epoch}{why}"[:1000]
+            return f"{node.node} reports it as {report.state}, at epoch {report.epoch}{why}"
     return ""
 
 

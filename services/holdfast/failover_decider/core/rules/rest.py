@@ -22,7 +22,7 @@ def at_rest(state: State, view: GroupView) -> bool:
     own = owner.reports.get(group)
     if own is None or own.state != "active" or own.epoch != record.epoch:
         return False
-    if own.resumable or own.unrestored or own.withheld:
+    if own.resumable or own.unrestored or own.withheld or own.unserved:
         return False
     for node in state.nodes.values():
         if (report := node.reports.get(group)) and (

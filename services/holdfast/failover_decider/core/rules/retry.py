@@ -10,6 +10,7 @@ from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, chosen
 from holdfast.failover_decider.core.state import Cause, GroupView, State
+from holdfast.kinds.ocf.section import OcfResource
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -36,7 +37,7 @@ def too_often(
     mark = marked(state, "quarantine", Scope.GROUP, view.group)
     if mark is not None:
         text = f"it is in quarantine: {mark.reason}"
-        return Refusal(Rule.IN_QUARANTINE, text[:1000], after, [after.cause])
+        return Refusal(Rule.IN_QUARANTINE, text, after, [after.cause])
     limits, recent = state.cluster.groups[view.group], _recent_moves(state, view, now)
     if recent < limits.max_moves:
         return None
@@ -108,6 +109,10 @@ def extra_time_over(state: State, view: GroupView, now: float) -> bool:
     """
     resources = state.cluster.groups[view.group].resources.values()
     allowed = sum(one.start_timeout + min(one.stop_timeout, LEFTOVERS_STOP) for one in resources)
+    if state.rules_of_1_1 and any(isinstance(one, OcfResource) for one in resources):
+        # Only recovery knows what its agents advertise, and its estimate includes that.
+        filed = sum(one.start_timeout + one.stop_timeout for one in resources)
+        allowed += max(0.0, view.takes - filed)
     if view.record.phase != Phase.STARTING or now - view.phase_since <= allowed + MORE:
         return False
     return extra_start_time(state, view, now) == 0

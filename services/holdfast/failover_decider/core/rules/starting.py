@@ -5,6 +5,8 @@ None of its resources still runs as part of another group, as after a rename. An
 `admission = "enforce"`, the group does not make the loss of any node worse.
 """
 
+from holdfast.config import capacity
+from holdfast.config.placement import entangled
 from holdfast.events.ownership import MoveKind
 from holdfast.failover_decider.core.nodes import proofs
 from holdfast.failover_decider.core.placement import constraints, copies
@@ -37,7 +39,7 @@ def left_running(state: State, view: GroupView, after: Cause) -> Refusal | None:
                     f"cluster file: stop {report.group} first, with that file if this one lacks "
                     f"it. If it is unrelated, run `holdfast start {view.group}`"
                 )
-                return Refusal(Rule.LEFT_RUNNING, reason[:1000], after, [after.cause])
+                return Refusal(Rule.LEFT_RUNNING, reason, after, [after.cause])
     return None
 
 
@@ -56,6 +58,8 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Cause
     """A group that never ran must leave every loss as bearable as it was."""
     if state.cluster.cluster.admission != "enforce":
         return None
+    if state.rules_of_1_1:
+        state = _without_copies(state, group)
     # What is being stored counts: two new groups of one moment must fit together.
     before = {
         name: replace(view, record=view.writing or view.record, writing=None)
@@ -72,8 +76,15 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Cause
         )
         if text:
             reason = f"N+1: with it the cluster could not survive the loss of {node}: {text}"
-            return Refusal(Rule.NOT_ADMITTED, reason[:1000], after, [after.cause])
+            return Refusal(Rule.NOT_ADMITTED, reason, after, [after.cause])
     return None
+
+
+def _without_copies(state: State, group: str) -> State:
+    """Return the state without the group's copied volumes, which get in sync only once it runs."""
+    cluster, own = state.cluster, dict(copies.volumes(state, group))
+    others = {name: volume for name, volume in cluster.volumes.items() if name not in own}
+    return replace(state, cluster=replace(cluster, volumes=others)) if own else state
 
 
 def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
@@ -104,6 +115,8 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if record.epoch == 0 and not overdue and _copy_to_come(state, view.group, choice.target):
         return None
+    if record.epoch == 0 and not overdue and _against_the_file(state, view.group, choice.target):
+        return None
     after = _what_it_waited_for(state, view) or state.nodes[choice.target].seen
     if after is None:
         return None
@@ -121,9 +134,16 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
 def _may_find_better(state: State, group: str, target: str) -> bool:
     """Whether a node that has yet to appear, or a group yet to be placed, may change the choice."""
     nodes = state.cluster.groups[group].nodes
-    ideal = target == nodes[0] and not constraints.misgivings(state, group, target)
+    ideal = target == nodes[0] and not constraints.layout(state).misgivings(group, target)
     missing = not all(state.nodes[node].well_since for node in nodes)
     return (missing and not ideal) or bool(constraints.unplaced_companions(state, group))
+
+
+def _against_the_file(state: State, group: str, target: str) -> bool:
+    """Return whether the group would go elsewhere if every node and copy had appeared."""
+    if not state.rules_of_1_1 or group not in entangled(state.cluster):
+        return False
+    return capacity.place(state.cluster, constraints.layout(state).heading)[group] != target
 
 
 def _copy_to_come(state: State, group: str, target: str) -> bool:

@@ -65,5 +65,5 @@ def unknown_because(view: GroupView) -> str:
     owner = view.record.owner
     return (
         f"its record names {owner}, which is not in the cluster file: put {owner} back, free it as "
-        "`Remove a node` in docs/operate.md says, and only then take it out"
+        "`Remove a node` in `holdfast manual operate` says, and only then take it out"
     )

@@ -120,7 +120,7 @@ def only_reported(state: State, cause: str, finding: str, after: Cause) -> Refus
     if cause not in state.cluster.monitor.causes_to_report():
         return None
     text = f"it is not moved, because `report_only` names {cause}: {finding}"
-    return Refusal(Rule.REPORT_ONLY, text[:1000], after, [after.cause])
+    return Refusal(Rule.REPORT_ONLY, text, after, [after.cause])
 
 
 def owner_of(state: State, view: GroupView) -> NodeView:

@@ -108,6 +108,9 @@ class State(msgspec.Struct, frozen=True):
     """Voters that were reported as silent, and the signal that did."""
     notices: dict[str, str] = msgspec.field(default_factory=dict)
     """What is wrong at a place without a monitor, as its voter tells with its votes."""
+    notice_probes: dict[str, list[str]] | msgspec.UnsetType = msgspec.UNSET
+    """By voter, the probes behind its notice."""
+    notice_codes: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
     silent_monitors: dict[str, Cause] = msgspec.field(default_factory=dict)
     """Nodes whose monitor was, and the signal that did."""
     records_loaded: bool = False
@@ -143,6 +146,8 @@ class State(msgspec.Struct, frozen=True):
     """Unset in the journal of an earlier version, which replays without the rules added in 0.5."""
     rules_of_0_9: bool | msgspec.UnsetType = msgspec.UNSET
     """Likewise."""
+    rules_of_1_1: bool | msgspec.UnsetType = msgspec.UNSET
+    """Unset in the journal of an earlier version, which placed each group by itself."""
     may_lead_until: float | msgspec.UnsetType = msgspec.UNSET
     """The end of the last finding that no silent host has rescued a group."""
     not_rescued: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -184,4 +189,5 @@ def initial(
         books_fence_wait=True,
         rules_of_0_5=True,
         rules_of_0_9=True,
+        rules_of_1_1=True,
     )

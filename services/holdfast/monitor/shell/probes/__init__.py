@@ -11,7 +11,17 @@ from holdfast.events.fields import Layer, resource_entity
 from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState
 from holdfast.monitor.core.observation import Subject
-from holdfast.monitor.shell.probes import disk, hardware, host, multipath, network, pressure, space
+from holdfast.monitor.shell.probes import (
+    disk,
+    hardware,
+    host,
+    multipath,
+    network,
+    pressure,
+    providers,
+    service_certificates,
+    space,
+)
 from holdfast.monitor.shell.probes.base import (
     DisabledProbe,
     Probe,
@@ -76,6 +86,7 @@ def _host_probes(current: Callable[[], Current], node: str, state: Path) -> list
         # Network
         LinksProbe(node),
         *network.probes(node, interval),
+        *providers.probes(node, cluster, state),
     ]
     wakes = [
         one.wake
@@ -106,6 +117,9 @@ def resource_probes(
         known = ResourceState(state="running", instance=watched.instance)
         subject = _subject(node, watched, str(resource.__struct_config__.tag))
         found.append(KindProbe(subject, registry.watcher(resource.on_node(node), known)))
+    if service_certificates.applies_to(resource):
+        subject = _subject(node, watched, ProbeName.CERTIFICATES)
+        found.append(service_certificates.ServiceCertificatesProbe(subject, resource))
     return found
 
 

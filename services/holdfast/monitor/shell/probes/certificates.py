@@ -6,14 +6,19 @@ not reloaded shows its old certificate although the new file is there.
 
 import asyncio
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
 from holdfast.bus.certificates import CURE, NOTICE_DAYS, URGENT_DAYS, Validity, expired, held
 from holdfast.bus.credentials import tls_context
+from holdfast.channels.files import located
+from holdfast.checks.certificates import Term, term_in
+from holdfast.config import ClusterFile
 from holdfast.events.fields import Health, Layer, service_entity
+from holdfast.keys.confirmation import OPERATOR
 from holdfast.monitor.core.observation import Observation, Subject
+from holdfast.monitor.shell.probes import service_certificates
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.probes import ProbeName
 
@@ -27,27 +32,54 @@ Servers = Mapping[str, tuple[str, int]]
 
 
 class CertificatesProbe:
-    """Looks at the start and each hour; of a cluster without TLS there is nothing to see."""
+    """Looks at the start, and each hour."""
 
-    def __init__(self, node: str, secrets: Path, servers: Servers) -> None:
+    def __init__(
+        self, node: str, secrets: Path, servers: Servers, named: Callable[[], list[str]] = list
+    ) -> None:
+        """`named` returns the further files with certificates that the cluster file names."""
+        self._named = named
         self.subject = _subject(node, "certificates")
         self._node, self._secrets, self._servers = node, secrets, servers
 
     async def run(self, report: Report) -> None:
         """Look for ever."""
-        while (self._secrets / "ca.pem").exists():
+        while True:
             now = datetime.now(UTC)
-            found = await asyncio.to_thread(held, self._secrets)
-            files = [one for one in found if not one.what.endswith("server.pem")]
-            if files:
-                first = min(files, key=lambda one: one.ends)
-                report(judge(self._node, "certificates", first, now))
-            for place, (host, port) in self._servers.items():
-                shown = await _shown(place, host, port, self._secrets)
-                if shown is not None:
-                    report(judge(place, "nats-server", shown, now))
+            if terms := await asyncio.to_thread(_terms_in, self._named()):
+                report(service_certificates.judge(_subject(self._node, "files"), terms, now))
+            if (self._secrets / "ca.pem").exists():
+                await self._look_at_the_bus(report, now)
+            else:
+                report(self.subject.seen(Health.OK, "the bus does not use TLS"))
             await asyncio.sleep(EVERY)
-        report(self.subject.seen(Health.OK, "the bus does not use TLS"))
+
+    async def _look_at_the_bus(self, report: Report, now: datetime) -> None:
+        folders = (self._secrets, self._secrets / OPERATOR)
+        found = [one for folder in folders for one in await asyncio.to_thread(held, folder)]
+        files = [one for one in found if not one.what.endswith("server.pem")]
+        if files:
+            first = min(files, key=lambda one: one.ends)
+            report(judge(self._node, "certificates", first, now))
+        for place, (host, port) in self._servers.items():
+            shown = await _shown(place, host, port, self._secrets)
+            if shown is not None:
+                report(judge(place, "nats-server", shown, now))
+
+
+def named_in(cluster: ClusterFile, secrets: Path) -> list[str]:
+    """Return the files with certificates that the page, the channels and the checks use. Pure."""
+    resources = (one for group in cluster.groups.values() for one in group.resources.values())
+    checks = [check for resource in resources for check in resource.checks]
+    files = [getattr(check, "ca_file", None) for check in checks]
+    files.append(cluster.web.certificate if cluster.web else None)
+    names = (getattr(channel, "ca_file", "") for channel in cluster.notifications.channels.values())
+    files += [str(located(name, secrets)) for name in names if name]
+    return sorted({file for file in files if file})
+
+
+def _terms_in(files: list[str]) -> dict[str, Term]:
+    return {file: term for file in files if (term := term_in(file))}
 
 
 def judge(place: str, what: str, certificate: Validity, now: datetime) -> Observation:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from holdfast import clock
 from holdfast.checks.result import INCONCLUSIVE
+from holdfast.codes import code_of
 from holdfast.config.model import ClusterFile
 from holdfast.config.ordering import guest_of, starting_order
 from holdfast.events.fields import Health, Layer
@@ -164,7 +165,7 @@ class GuestProbe:
             else:
                 hold = RESTART_WITHIN if health is Health.UNKNOWN else 0.0
                 seen = subject.seen(health, printable(reason), hold=hold)
-                report(replace(seen, object=self.watcher.domain))
+                report(replace(seen, object=self.watcher.domain, code=code_of(reason)))
             if probe is ProbeName.GUEST_AGENT:
                 (self.answering.set if health is Health.OK else self.answering.clear)()
         while self._held and self._held[0][0] <= look.at:

@@ -1,4 +1,4 @@
-"""The probes `service` and `files`: what a failover needs of Holdfast itself on this node.
+"""The probes `service`, `files` and `reboot`: what a failover needs of Holdfast on this node.
 
 Their layer is the top one, so they never move a group that runs well.
 """
@@ -9,14 +9,16 @@ from collections.abc import Callable
 from pathlib import Path
 
 from holdfast.config.model import ClusterFile
+from holdfast.config.web import own_certificate
 from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.healthcheck import is_alive
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import ticks
+from holdfast.local.reboot import RebootCheck
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report, host_subject
-from holdfast.own_files import OwnFiles
+from holdfast.own_files import OwnFiles, missing_for_page
 from holdfast.probes import ProbeName
 
 EVERY, DEADLINE = 5.0, 60.0
@@ -33,6 +35,7 @@ class OwnServicesProbe:
         self.subject = host_subject(node, ProbeName.FILES, Layer.APPLICATION)
         self._node, self._cluster, self._state = node, cluster, state
         self._files = OwnFiles(state, secrets)
+        self._reboot = RebootCheck(state)
         self._look = SharedCall(self._observations)
 
     async def run(self, report: Report) -> None:
@@ -49,8 +52,13 @@ class OwnServicesProbe:
         groups = (one for one in cluster.groups.values() if self._node in one.nodes)
         resources = (one for group in groups for one in group.resources.values())
         mounts = os.geteuid() == 0 and any(isinstance(r, FilesystemResource) for r in resources)
+        page = own_certificate(cluster.web, cluster.cluster.voters, self._node)
+        problem = self._files.problem(mounts=mounts) or missing_for_page(self._node, page)
+        at_reboot = self._reboot.problem(host=True, notifies=is_alive(self._state, "notifier"))
+        reboot = host_subject(self._node, ProbeName.REBOOT, Layer.APPLICATION)
         return [
-            _seen(self.subject, self._files.problem(mounts=mounts), "they are in order"),
+            _seen(self.subject, problem, "they are in order"),
+            _seen(reboot, at_reboot, "nothing is seen to hinder its return after a reboot"),
             self._service("recovery", needed=True),
             self._service("storage_replication", needed=bool(cluster.volumes)),
         ]

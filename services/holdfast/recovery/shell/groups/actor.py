@@ -292,6 +292,7 @@ class Actor:
         polling = asyncio.create_task(self._poll_readiness(), name=f"readiness {self.plan.group}")
         seen = self._journal.seen(self.plan.group)
         observing = asyncio.create_task(self.readiness.written.run(seen, self._changed_phase))
+        following = asyncio.create_task(self.readiness.instance.run())
         try:
             while True:
                 event, answer = await self._next()
@@ -301,7 +302,7 @@ class Actor:
                     if answer is not None and not answer.done():
                         answer.cancel()
         finally:
-            await end(polling, observing)
+            await end(polling, observing, following)
             await self._give_up_action()
 
     async def _next(self) -> tuple[Input, Answer | None]:

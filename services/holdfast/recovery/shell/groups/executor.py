@@ -36,6 +36,8 @@ from holdfast.wire import Transfer
 
 CHECK_EVERY = 0.05
 """Between tries while something comes up: that a port answers is not an event anywhere."""
+ASK_EVERY = 1.0
+"""Seconds between two questions whether a starting resource has ended."""
 SLOW_EVERY = 2.0
 """The same for what is slower than it may be, and goes on."""
 UNSEEN_START = 3.0
@@ -230,6 +232,7 @@ class Executor:
         """`until`: when the start's time is over. A check that cannot tell must not use it up."""
         setting, now = self._setting(action), action_time.now()
         unseen_until = now + min(UNSEEN_START, (until - now) / 4)
+        ask_at = now + ASK_EVERY
         for check in checks.active(self._configs[action.resource]).values():
             while True:
                 result = await checks.run(check, setting, (until - action_time.now()) / 4)
@@ -239,6 +242,10 @@ class Executor:
                 enough = result.unknown and action_time.now() >= unseen_until
                 if (self.slow or enough) and running.lives and not await running.lives():
                     raise ActionFailed(f"it ended while it was starting: {result.reason}")
+                if running.ended and action_time.now() >= ask_at:
+                    if how := await running.ended():
+                        raise ActionFailed(f"it ended while it was starting: {how}")
+                    ask_at = action_time.now() + ASK_EVERY
                 if enough:
                     break
                 await asyncio.sleep(SLOW_EVERY if self.slow else CHECK_EVERY)

@@ -14,7 +14,9 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
+from holdfast.config.comparison import same
 from holdfast.config.model import ClusterFile, Resource
+from holdfast.kinds.ocf import times
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import NotWanted
 from holdfast.recovery.core.plan import GroupPlan, plans, with_retired
@@ -32,7 +34,7 @@ def all_plans(cluster: ClusterFile, node: str, boot: str, journal: Journal) -> d
 
     Raises JournalError when what is kept cannot be read.
     """
-    configured = plans(cluster, node, boot)
+    configured = plans(times.with_times(cluster), node, boot)
     names = dict.fromkeys([*configured, *journal.planned()])
     found = {group: plan_of(group, configured.get(group), node, boot, journal) for group in names}
     made = {group: plan for group, plan in found.items() if plan is not None}
@@ -96,11 +98,12 @@ class GroupManager:
         """Take up what the journal holds. Raises JournalError."""
         self._rt, self._journal, self._builder = rt, journal, builder
         self._lease_lasts = lease_lasts
-        self._configured = plans(rt.cluster, rt.place, rt.boot)
+        self._configured = plans(times.with_times(rt.cluster), rt.place, rt.boot)
         """What the file says of each group, as its actor was made."""
         self._busy: set[str] = set()
         """Groups whose actor has an older file."""
         self._ended = False
+        self._ask_agents = asyncio.Event()
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.actors: dict[str, Actor] = {
             name: builder.actor(plan, lease_lasts=lease_lasts())
@@ -111,6 +114,14 @@ class GroupManager:
         """Let them work."""
         for name, actor in self.actors.items():
             self._tasks[name] = self._rt.spawn(actor.run(), f"group {name}")
+        rt = self._rt
+        learning = times.keep_learning(lambda: rt.cluster, rt.place, self._ask_agents, self._replan)
+        rt.spawn(learning, "times of agents")
+
+    def knows_times(self, name: str) -> bool:
+        """Return whether the group's OCF agents were asked how long they need."""
+        plan = self._configured.get(name)
+        return plan is None or times.asked(plan.resources.values())
 
     async def end(self) -> None:
         """They work no more; what they started goes on."""
@@ -121,9 +132,13 @@ class GroupManager:
 
     def reconfigured(self) -> None:
         """The cluster file is another one now."""
-        configured = plans(self._rt.cluster, self._rt.place, self._rt.boot)
+        self._ask_agents.set()
+        self._replan()
+
+    def _replan(self) -> None:
+        configured = plans(times.with_times(self._rt.cluster), self._rt.place, self._rt.boot)
         for name in {*configured, *self._configured}:
-            if not _alike(configured.get(name), self._configured.get(name)):
+            if not same(configured.get(name), self._configured.get(name)):
                 self._busy.add(name)
                 plan, actor = configured.get(name), self.actors.get(name)
                 if actor and actor.state.held_arrival() and not (plan and plan.live_guest):
@@ -174,10 +189,3 @@ class GroupManager:
         """A slow disk keeps this group waiting, and not the lease."""
         await asyncio.to_thread(store_plan, self._journal, actor.plan)
         await actor.run()
-
-
-def _alike(one: GroupPlan | None, other: GroupPlan | None) -> bool:
-    """The order of the resources counts, too."""
-    if one is None or other is None:
-        return one is other
-    return one == other and one.names == other.names

@@ -25,11 +25,13 @@ def of_group(
     why, withheld = causes.report(state, clock.monotonic())
     given_up = ", ".join(state.unrestored)[:800] if state.phase == "active" else ""
     given_up = given_up and f"recovery has stopped trying to restore {given_up}"
+    overriding = problem or executor.slow or why
     return GroupReport(
         group=plan.group,
         epoch=state.epoch,
         state="unknown" if problem else state.phase,
-        reason=problem or executor.slow or why or state.reason or given_up,
+        reason=overriding or state.reason or given_up,
+        code=msgspec.UNSET if overriding else state.code,
         event=state.event,
         incident=state.incident,
         left=_left(plan, state),
@@ -37,6 +39,7 @@ def of_group(
         obstacle=readiness.obstacle,
         stray=bool(readiness.stray),
         local_data=dict(list(readiness.local_data.items())[:MOST_LOCAL_DATA]),
+        jobs=readiness.jobs,
         differs=readiness.differs,
         resumable=state.phase == "stopped" and state.resumable,
         unmanaged=list(state.unmanaged),
@@ -48,6 +51,7 @@ def of_group(
         kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         arrival=arrival.move if arrival else msgspec.UNSET,
         transfer=executor.transfer or msgspec.UNSET,
+        instance=readiness.instance.report,
     )
 
 

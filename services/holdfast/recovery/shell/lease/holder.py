@@ -24,7 +24,7 @@ from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.structs import replace
 from holdfast.timing import Timing
 from holdfast.wire import Claim, Renew, Vote
-from holdfast.wire.leases import LONGEST_WORK
+from holdfast.wire.leases import LONGEST_SITE_WORK
 from holdfast.workloads.deadman import DeadMan
 
 ANSWER_WITHIN_ROUNDS = 2.0
@@ -189,7 +189,7 @@ class LeaseHolder:
         work_until = self._maintenance.work_until
         if work_until == 0:
             self._give_back(now)
-        lasts = min(max(0.0, (work_until or 0.0) - now), LONGEST_WORK)
+        lasts = min(max(0.0, (work_until or 0.0) - now), LONGEST_SITE_WORK)
         vouched = self._maintenance.off
         self._holder, request = self._holder.request(now, lasts=lasts, vouched=vouched)
         for voter in self._voters:

@@ -49,10 +49,14 @@ class Watchdog:
     """The watchdog of a node, or of one that has none."""
 
     def __init__(
-        self, device: Device | None, timeout: int, present: Callable[[], bool] = lambda: True
+        self,
+        device: Device | None,
+        timeout: int,
+        present: Callable[[], bool] = lambda: True,
+        counts: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`present`: whether the device is there, found out without arming it."""
-        self._present = present
+        """`present` and `counts` tell, without arming it, whether the device is there and runs."""
+        self._present, self._counts = present, counts
         self._device, self._longest = device, timeout
         self._timeout = timeout
         """What was granted last."""
@@ -66,7 +70,7 @@ class Watchdog:
         """What the pulse says of it; None without one."""
         if self._device is None:
             return None
-        problem = self._problem[:1000]
+        problem = self._problem
         # A device that keeps refusing may be gone, and then resets nothing: that is no proof.
         armed = self._armed and self._unpetted < 2
         return WatchdogReport(armed=armed, timeout=float(self._timeout), problem=problem)
@@ -91,7 +95,7 @@ class Watchdog:
             self._pet()
         elif self._armed or valid_until - now < self._longest:
             return
-        elif now >= self._again_at and (owns or untried or self._problem or not self._present()):
+        elif now >= self._again_at and (owns or untried or self._problem or self._seems_lost()):
             self._open(now, idle=not owns)
             if not owns:
                 self.idle()  # it was only tried whether it can be armed
@@ -112,6 +116,13 @@ class Watchdog:
             self._armed = False
         except WatchdogError as error:
             self._refused(error)
+
+    def _seems_lost(self) -> bool:
+        """Return whether the unarmed device is gone, or another program has started it.
+
+        Before the first try, it may count for an earlier process, which must not be called off.
+        """
+        return not self._present() or (bool(self._again_at) and self._counts())
 
     def _open(self, now: float, *, idle: bool) -> None:
         assert self._device is not None

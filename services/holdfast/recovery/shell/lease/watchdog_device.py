@@ -5,7 +5,6 @@ simulated one (`holdfast.fence_host.watchdog`) takes the same three commands ove
 kills the processes of a host that is simulated as a session.
 """
 
-import contextlib
 import errno
 import fcntl
 import os
@@ -50,6 +49,20 @@ def device(path: str) -> "KernelWatchdog | SocketWatchdog":
     except OSError:
         simulated = False
     return SocketWatchdog(path) if simulated else KernelWatchdog(path)
+
+
+def counts(path: str) -> bool:
+    """Return whether the kernel shows that some program has started the watchdog."""
+    return _attribute(path, "state") == "active"
+
+
+def _attribute(path: str, attribute: str) -> str:
+    name = Path(path).resolve().name
+    name = "watchdog0" if name == "watchdog" else name  # sysfs has no entry for the alias
+    try:
+        return Path("/sys/class/watchdog", name, attribute).read_text().strip()
+    except OSError:
+        return ""
 
 
 class KernelWatchdog:
@@ -143,11 +156,8 @@ class KernelWatchdog:
 
         Seen before it is opened, and so set going, where the kernel shows it (WATCHDOG_SYSFS).
         """
-        name = Path(self._path).resolve().name
-        name = "watchdog0" if name == "watchdog" else name  # sysfs has no entry for the alias
-        with contextlib.suppress(OSError):
-            if Path(f"/sys/class/watchdog/{name}/nowayout").read_text().strip() == "1":
-                raise WatchdogError("nowayout is set", place=self._path, cure=_NOWAYOUT)
+        if _attribute(self._path, "nowayout") == "1":
+            raise WatchdogError("nowayout is set", place=self._path, cure=_NOWAYOUT)
 
     def _stop(self) -> None:
         """No more counting. A driver that does not know the ioctl has the magic close alone."""

@@ -44,8 +44,8 @@ async def unable(plan: GroupPlan, state: GroupState, within: float = WITHIN) -> 
     try:
         async with asyncio.timeout(within):
             if state.phase == "active":
-                return (await _unstoppable(plan, state))[:1000]
-            return (await missing(plan) or await _refused(plan, state))[:1000]
+                return await _unstoppable(plan, state)
+            return await missing(plan) or await _refused(plan, state)
     except TimeoutError:
         return None
 

@@ -33,7 +33,7 @@ def read(proposal: Proposal, setup: Setup, lacks: Sequence[str] = ()) -> Details
         free=disk_reserve.room(disk) if disk else 0,
         has_copy=bool(disk) and os.path.lexists(copy),
         has_folder=bool(disk) and os.path.isdir(copy.parent),
-        lacks=[why[:1000] for why in lacks if why],
+        lacks=[why for why in lacks if why],
         places={path: place_of(path, table, root) for path in proposal.places},
     )
 

@@ -46,7 +46,7 @@ async def survey(domain: str, needs: GuestNeeds, proposal: Proposal) -> GuestFit
     defined, conflict = await requirements.identity(wanted)
     onto_volumes = proposal.copy and proposal.moving
     blocked = await apparmor.blocked(wanted.findtext("uuid", "")) if onto_volumes else ""
-    lacks = [one[:1000] for one in (conflict, blocked) if one]
+    lacks = [one for one in (conflict, blocked) if one]
     fit = replace(fit, lacks=[*lacks, *fit.lacks], defined=defined)
     if qemu.find(domain) is None:
         return fit
@@ -85,9 +85,9 @@ class LiveMoves:
         try:
             async with asyncio.timeout(within):
                 asked = _of_source(domain, brought) if owner else self._of_target(domain, needs)
-                return "; ".join(filter(None, await asked))[:1000]
+                return "; ".join(filter(None, await asked))
         except (Unable, NotRunning) as error:
-            return str(error)[:1000]
+            return str(error)
         except Exception as error:  # a question must not end the service that holds the lease
             _log.warning("whether %s can migrate is not known: %r", domain.name, error)
             return ""

@@ -40,7 +40,7 @@ done
 async def obstacles(plan: GroupPlan, *, idle: bool) -> list[str]:
     """What is likely to be in the way of a start here. `idle`: the group runs on no node."""
     found = await asyncio.gather(*(_obstacle(plan, name, idle) for name in plan.startable))
-    return [f"{name}: {why}"[:1000] for name, why in zip(plan.startable, found, strict=True) if why]
+    return [f"{name}: {why}" for name, why in zip(plan.startable, found, strict=True) if why]
 
 
 def too_slow(seconds: float) -> str:

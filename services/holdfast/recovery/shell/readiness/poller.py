@@ -10,26 +10,29 @@ from msgspec import UNSET, UnsetType
 from holdfast import clock
 from holdfast.events import Health
 from holdfast.kinds.adoptable import stays_behind
+from holdfast.kinds.base import ActionFailed
 from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.core.strays import can_stray, mount_points
-from holdfast.recovery.shell.readiness import ability, inspection, settings, strays
+from holdfast.recovery.shell.readiness import ability, inspection, jobs, settings, strays
 from holdfast.recovery.shell.readiness.guests import LiveMoves, StayingState
 from holdfast.recovery.shell.readiness.holders import Holders, Processes
+from holdfast.recovery.shell.readiness.instance import InstanceWatch
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.recovery.shell.readiness.written_data import WrittenData
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply, PreflightRequest
 from holdfast.wire.comparisons import with_cure
-from holdfast.wire.pulses import FAILED_REHEARSAL
 from holdfast.wire.rehearsals import Standing
 
 POLL_INTERVAL = 60.0
 """Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
 FILES_EVERY = 20.5
 INSPECT_EVERY = 86_400.0
+JOBS_EVERY = 3600.0
+"""Seconds between two searches for jobs. While one is found, each poll searches."""
 BACKGROUND_WITHIN = 6.0
 """Seconds for a check that no move waits for."""
 SEARCH_WITHIN = 15.0
@@ -52,9 +55,11 @@ class Readiness:
         self._obstacle: str | None = None
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
+        self._jobs, self._jobs_at = "", clock.monotonic() + POLL_INTERVAL / 2
         self._of_containers: dict[str, str] = {}
         self._staying, self._of_guests = StayingState(plan), dict[str, str]()
         self._holders = Holders(plan, state, processes)
+        self.instance = InstanceWatch(plan, changed)
         self.live_moves = LiveMoves(plan)
         self.written = WrittenData(plan, lambda: state().phase, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
@@ -63,14 +68,19 @@ class Readiness:
 
     def basis(self) -> object:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
-        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal
+        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal, self._jobs
         data = self.written.found, self.written.known, self._of_containers, self._of_guests
-        return self._state().phase, found, data
+        return self._state().phase, found, data, self.instance.report
 
     @property
     def local_data(self) -> dict[str, str]:
         """By resource, the data that would stay on this node."""
         return self.written.found | self._of_containers | self._of_guests
+
+    @property
+    def jobs(self) -> str:
+        """The timers and cron jobs here that do not follow the group, while it runs here."""
+        return self._jobs if self._state().phase == "active" else ""
 
     @property
     def differs(self) -> str | UnsetType | None:
@@ -103,6 +113,7 @@ class Readiness:
         elif self.differs is not None:
             yield ProbeName.SETUP, Health.OK, f"no difference of {node} is reported any more"
         yield ProbeName.REHEARSAL, *self._rehearsal_health()
+        yield ProbeName.INSTANCE, *self.instance.signal()
 
     def _rehearsal_health(self) -> tuple[Health, str]:
         last, group, node = self.rehearsal, self._plan.group, self._plan.node
@@ -112,7 +123,7 @@ class Readiness:
         if last is UNSET or not self._stopped:
             return Health.UNKNOWN, ""
         if last and last.outcome == "failed":
-            failed = f"{FAILED_REHEARSAL} on {node}: {last.reason}"
+            failed = f"its last rehearsal failed on {node}: {last.reason}"
             return Health.FAILED, f"{failed}; {again} shows the cause"
         if last and last.overdue:
             return (
@@ -136,7 +147,9 @@ class Readiness:
     def obstacle(self) -> str:
         """Why it might."""
         last = self.rehearsal
-        failed = f"{FAILED_REHEARSAL}: {last.reason}" if last and last.outcome == "failed" else ""
+        failed = ""
+        if last and last.outcome == "failed":
+            failed = f"its last rehearsal failed: {last.reason}"
         return (self._stray or self._obstacle or failed) if self._stopped else ""
 
     @property
@@ -182,8 +195,9 @@ class Readiness:
         """For `holdfast try`. `idle`: the group runs on no node."""
         if self._state().phase != "active":
             return await self._inspect(idle=idle)
-        reply, searched, search = await asyncio.gather(
+        reply, _, searched, search = await asyncio.gather(
             self._inspect(idle=idle),
+            self._find_jobs(),
             self.written.search_now(SEARCH_WITHIN),
             self._holders.search(SEARCH_WITHIN),
         )
@@ -217,6 +231,10 @@ class Readiness:
                     await self._obstacles(idle=False)
             if self._state().phase in ("stopped", "active"):  # a start is not slowed down
                 await self._find_local_data()
+            if self._state().phase != "active":
+                self._jobs_at = clock.monotonic() + POLL_INTERVAL / 2
+            elif self._jobs or clock.monotonic() >= self._jobs_at:
+                await self._find_jobs()
         except Exception:  # a kind from another package must not end the polling
             _log.exception("group %s: its readiness is not known", self._plan.group)
 
@@ -272,6 +290,15 @@ class Readiness:
             self._obstacle = "; ".join(found)[:500]
             self._changed()
         return found
+
+    async def _find_jobs(self) -> None:
+        self._jobs_at = clock.monotonic() + JOBS_EVERY
+        with contextlib.suppress(ActionFailed, ImportError, OSError):  # the last finding stands
+            async with asyncio.timeout(SEARCH_WITHIN):
+                found = await jobs.left_behind(self._plan)
+            if found != self._jobs:
+                self._jobs = found
+                self._changed()
 
     async def _find_local_data(self) -> None:
         plan = self._plan

@@ -16,7 +16,7 @@ from itertools import islice
 import msgspec
 
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import cgroup, file_trees, image, mounts, proctable, written
+from holdfast.local import cgroup, compared, file_trees, image, mounts, proctable, written
 from holdfast.local.file_trees import is_below
 from holdfast.recovery import behaviour
 from holdfast.wire.behaviour import Behaviour
@@ -51,6 +51,8 @@ class Files(msgspec.Struct, frozen=True):
     links: dict[str, str]
     """By link, the moving folder that it leads to."""
     complete: bool
+    keys: dict[str, tuple[str, int]] = {}
+    """The digests of the certificates and keys elsewhere that these files name."""
 
 
 class Service(msgspec.Struct, frozen=True):
@@ -84,19 +86,22 @@ def read_files(paths: list[str], task: Task) -> Files:
         compiled = ending in written.COMPILED and source in sources
         if not (compiled or written.is_left_over(path) or is_below(path, task.own)):
             with contextlib.suppress(OSError), open(real, "rb") as opened:
-                content = opened.read(MOST_BYTES)
-                lines = sum(int(_digest(line)[:8], 16) for line in content.splitlines())
-                digests[_printable(path)] = _digest(content), lines
+                digests[printable(path)] = _digests(content := opened.read(MOST_BYTES))
                 named.update(map(os.fsdecode, _PATH.findall(content)))
+    keys = {}
+    for path, real in file_trees.files(compared.keys_named_in(files, avoided), avoided):
+        if path not in sources and not is_below(path, task.own):
+            with contextlib.suppress(OSError), open(real, "rb") as opened:
+                keys[path] = _digests(opened.read(MOST_BYTES))
     homes = [home for home in _HOMES_OF_DATA if not is_below(home, avoided)]
     usual = [one for home in homes for one in file_trees.entries(home, image.host_root() + home)]
     ways = (file_trees.follow(one, avoided) for one in [*sorted(named)[:MOST_PATHS], *usual])
     links = {
-        _printable(way.link): way.target
+        printable(way.link): way.target
         for way in ways
         if way.link and is_below(way.target, task.moving) and not is_below(way.link, task.own)
     }
-    return Files(digests, links, complete=len(files) < MOST_FILES)
+    return Files(digests, links, complete=len(files) < MOST_FILES, keys=keys)
 
 
 def find_data(task: FindData) -> dict[str, list[str]]:
@@ -106,8 +111,8 @@ def find_data(task: FindData) -> dict[str, list[str]]:
     pids = {name: one for name, one in pids.items() if not runs_containers(one)}
     ours = {pid for one in pids.values() for pid in one}
     # A file of a user that other services have, too, may be theirs.
-    shared = {0, *_users(pid for pid in proctable.pids() if pid not in ours and _is_service(pid))}
-    users = {name: _users(one) - shared for name, one in pids.items() if not image.host_root()}
+    shared = {0, *users_of(pid for pid in proctable.pids() if pid not in ours and _is_service(pid))}
+    users = {name: users_of(one) - shared for name, one in pids.items() if not image.host_root()}
     since = min(one.began for one in services.values())
     uids = {uid for one in users.values() for uid in one}
     changed = written.recently(uids, since, fine, within=SEARCH_WITHIN).files
@@ -144,7 +149,8 @@ async def _observe(task: Observe) -> dict[str, Behaviour]:
     return dict(zip(task.units, await asyncio.gather(*asked), strict=True))
 
 
-def _users(pids: Iterable[int]) -> set[int]:
+def users_of(pids: Iterable[int]) -> set[int]:
+    """Return the effective user ids of these processes."""
     lines = (line for pid in pids for line in _lines(f"/proc/{pid}/status"))
     return {int(line.split()[2]) for line in lines if line.startswith("Uid:")}
 
@@ -165,8 +171,13 @@ def _owner(path: str) -> int | None:
         return None
 
 
-def _printable(path: str) -> str:
+def printable(path: str) -> str:
+    """Return the text with a question mark for each character that cannot be printed."""
     return "".join(letter if letter.isprintable() else "?" for letter in path)
+
+
+def _digests(content: bytes) -> tuple[str, int]:
+    return _digest(content), sum(int(_digest(line)[:8], 16) for line in content.splitlines())
 
 
 def _digest(content: bytes) -> str:

@@ -12,9 +12,9 @@ from holdfast.kinds import registry
 from holdfast.kinds.setup import Service, Setup, setup_of
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.compared import is_compared
 from holdfast.local.files import replace_durably
 from holdfast.local.mounts import within
-from holdfast.local.written import is_configuration
 from holdfast.recovery import behaviour
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader
@@ -41,10 +41,14 @@ _log = logging.getLogger("holdfast.recovery")
 
 
 def comparable(plan: GroupPlan) -> dict[str, Service]:
-    """The resources whose setup is compared; none if the group has one node."""
-    return {
+    """Return the resources, and the followed unit, whose setup is compared between the nodes."""
+    if plan.moving is None:
+        return {}
+    unit = plan.follows and plan.follows.unit
+    followed: dict[str, Service] = {"follows": SystemdResource(unit=unit)} if unit else {}
+    return followed | {
         name: config
-        for name in (plan.startable if plan.moving is not None else ())
+        for name in plan.startable
         if isinstance(config := plan.resources[name], Service)
     }
 
@@ -69,7 +73,8 @@ async def observe(plan: GroupPlan, without: Sequence[str]) -> Described:
 
     `without`: the group's `rehearse_without`. Its resources get no requests.
     """
-    units = {n: one for n, one in comparable(plan).items() if behaviour.is_service(one)}
+    own = {name: one for name, one in comparable(plan).items() if name in plan.resources}
+    units = {name: one for name, one in own.items() if behaviour.is_service(one)}
     unasked = [name.partition("/")[0] for name in without]
     group = behaviour.surroundings(plan.resources.values(), plan.moving or ())
     try:
@@ -104,7 +109,8 @@ def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
             if (size := len(msgspec.json.encode(item))) <= share:
                 kept[item[0]] = item[1]
                 share, room = share - size, room - size
-        found[name] = Settings(kept, settings.complete and len(kept) == len(settings.named))
+        complete = settings.complete and len(kept) == len(settings.named)
+        found[name] = Settings(kept, complete, settings.anywhere)
     return found
 
 
@@ -120,7 +126,7 @@ async def _settings(plan: GroupPlan, seen: Sequence[str]) -> dict[str, Settings]
     more = [
         one
         for one in seen
-        if is_configuration(one) and not any(within(one, p) or within(p, one) for p in known)
+        if is_compared(one) and not any(within(one, p) or within(p, one) for p in known)
     ]
     paths |= {_READ: more} if more and paths else {}
     task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), paths=paths)
@@ -132,8 +138,9 @@ async def _settings(plan: GroupPlan, seen: Sequence[str]) -> dict[str, Settings]
         named |= {PACKAGE + package: Setting(version) for package, version in versions.items()}
         named |= {path: Setting(*digests) for path, digests in files.digests.items()}
         further = read[_READ] if _READ in read and name == next(iter(services)) else _NONE
-        named |= {READ + path: Setting(*digests) for path, digests in further.digests.items()}
-        resources[name] = Settings(named, files.complete and further.complete)
+        elsewhere = files.keys | further.keys | further.digests
+        named |= {READ + p: Setting(*digests) for p, digests in elsewhere.items() if p not in named}
+        resources[name] = Settings(named, files.complete and further.complete, anywhere=True)
     return resources
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from holdfast import checks
+from holdfast.checks.endpoints import answering
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable
@@ -52,12 +53,14 @@ class Surveyor:
         except ImportError as error:
             return Surveyed(unable=explain_absent(error))
         except ActionFailed as error:
-            return Surveyed(unable=str(error)[:1000])
+            return Surveyed(unable=str(error))
         except Exception as error:  # a question must not end the service that holds the lease
             _log.exception("a survey has failed")
-            return Surveyed(unable=repr(error)[:1000])
+            return Surveyed(unable=repr(error))
 
     async def _survey(self, proposal: Proposal) -> Surveyed:
+        if proposal.reach:
+            return Surveyed(answers_from=await asyncio.gather(*map(answering, proposal.reach)))
         service = proposal.service
         if isinstance(service, VmResource):
             return await self._of_guest(service, proposal)
@@ -67,7 +70,7 @@ class Surveyor:
             await asyncio.to_thread(importlib.import_module, module)
         kind, missing = registry.make(service, self._host), await registry.missing(service)
         if missing or not isinstance(kind, Adoptable):
-            return Surveyed(unable=missing[:1000])
+            return Surveyed(unable=missing)
         probes = [TcpCheck(host="127.0.0.1", port=port) for port in proposal.ports]
         answers = await asyncio.gather(*map(checks.run, probes))
         setup = await setup_of(service)

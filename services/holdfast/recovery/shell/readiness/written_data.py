@@ -21,10 +21,10 @@ from holdfast.kinds.adoptable import needs_its_data, with_command
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import unmounted
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import mounts, written
+from holdfast.local import compared, mounts, written
 from holdfast.local.file_trees import is_below
 from holdfast.local.files import replace_durably
-from holdfast.local.observer import Observer, Watch, Writes, data_among
+from holdfast.local.observer import Observer, Watch, Writes
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader, reading
 from holdfast.recovery.shell.readiness.local_data import listed
@@ -151,10 +151,17 @@ class WrittenData:
         return True
 
     def read(self) -> list[str]:
-        """The configuration that the units were seen to read on this node."""
-        files = [path for watch in self._watches.values() for path in watch.read.copy()]
-        found = sorted(map(written.configuration_around, files))
-        return list(dict.fromkeys([*found, *self.seen.read]))[:MOST_READ]
+        """Return the files that the units were seen to read on this node, settings first."""
+        files = [
+            path
+            for name, watch in self._watches.items()
+            for path in watch.read.copy()
+            if needs_its_data(self._units[name]) or compared.is_setting(path)
+        ]
+        data = [folder for folders in self.seen.data.values() for folder in folders]
+        found = dict.fromkeys([*sorted(map(compared.around, files)), *self.seen.read])
+        kept = (path for path in found if compared.is_setting(path) or not is_below(path, data))
+        return sorted(kept, key=lambda path: not compared.is_setting(path))[:MOST_READ]
 
     async def _follow(self, phase: str, *, steady: bool) -> None:
         # Recovery also runs without the extra `host`.
@@ -220,7 +227,7 @@ class WrittenData:
         lists = clock.monotonic() >= self._list_at
         for name, noted in writes.items():
             watch = self._watches[name]
-            files, pids = data_among(noted), watch.pids()
+            files, pids = watch.data_among(noted), watch.pids()
             if not reading.runs_containers(pids):
                 skip = mounts.with_shared_storage(watch.skip)
                 held = written.of_processes(pids if lists else (), skip)

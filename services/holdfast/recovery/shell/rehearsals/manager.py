@@ -1,7 +1,6 @@
 """This node's rehearsals: one at a time, stored before they begin, and ended by any real work."""
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Mapping
 
@@ -131,7 +130,7 @@ class Rehearsals:
 
     def take_turn(self, turn: RehearsalTurn) -> Acknowledged:
         """Begin a rehearsal that this node's own cluster file makes due; `ok` if one has begun."""
-        now, up_for = time.time(), monotonic() - self._started
+        now, up_for = self._record.now(), monotonic() - self._started
         occupied = self._job is not None and not self._job.leftover
         if turn.boot != self._rt.boot or occupied or self._rt.stopping.is_set():
             return Acknowledged(ok=False)
@@ -264,11 +263,12 @@ class Rehearsals:
             run_exit_code=result.ran.exit_code if result.ran else None,
         )
         event = self._emit(data, pending.group, incident=pending.incident, cause=pending.id)
+        now = self._record.now()
         self._histories[pending.group] = rules.finished(
             self._histories.get(pending.group, History()),
             result,
             self._every(pending.group),
-            time.time(),
+            now,
             event=event,
             incident=pending.incident,
         )

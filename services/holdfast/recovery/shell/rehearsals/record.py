@@ -6,8 +6,10 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast import clock
 from holdfast.local.files import replace_durably
-from holdfast.recovery.core.rehearsals import History
+from holdfast.recovery.core.rehearsals import History, moved
+from holdfast.timing import Clocks
 
 _log = logging.getLogger("holdfast.recovery")
 
@@ -28,6 +30,8 @@ class Content(msgspec.Struct, kw_only=True):
 
     pending: Pending | None = None
     groups: dict[str, History] = {}
+    clocks: Clocks | None = None
+    """The reading of the clocks with which the times in `groups` agree."""
 
 
 class Record:
@@ -43,6 +47,14 @@ class Record:
             pass
         except (OSError, msgspec.DecodeError) as error:
             _log.error("%s cannot be read, so earlier rehearsals are unknown: %s", self.path, error)
+
+    def now(self) -> float:
+        """Return the wall time, after correcting the stored times for any step of that clock."""
+        content, now = self.content, clock.read()
+        before, content.clocks = content.clocks or now, now
+        if step := now.step_since(before):
+            content.groups |= {name: moved(known, step) for name, known in content.groups.items()}
+        return now.wall
 
     async def store(self) -> str:
         """Write durably. Returns why that failed; empty: it did not."""

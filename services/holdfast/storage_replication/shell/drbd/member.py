@@ -5,14 +5,14 @@ from functools import partial
 
 from holdfast import clock
 from holdfast.config.volumes import DrbdVolume
-from holdfast.events.storage import VolumeCreated
+from holdfast.events import Draft
 from holdfast.ids import uuid7
 from holdfast.storage_replication.core import drbd_rules, membership
 from holdfast.storage_replication.core.drbd_status import Status
 from holdfast.storage_replication.shell.drbd.resource import Resource
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
 from holdfast.storage_replication.shell.record_store import RecordStore, Transition
-from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.storage_replication.shell.reports import Cause, Reports, created, set_changed
 from holdfast.volumes import VolumeRecord
 
 WITHIN = 10.0
@@ -71,18 +71,23 @@ class Member:
         self.status = await self.resource.status()
         return self.status
 
-    async def change(self, transition: Transition, cause: Cause | None) -> VolumeRecord:
-        """Compare and set, and tell who was taken in or out by it."""
-        before = self.record
-        after = await self.record_store.change(self.volume, transition, within=WITHIN)
-        for name in self.config.members:
-            if before is not None and before.counts(name) != after.counts(name):
-                change = "taken_in" if after.counts(name) else "taken_out"
-                why = cause or self.reports.member(
-                    self.volume, after.epoch, name, "it does not have all writes"
-                )
-                self.reports.set_changed(after, self.node, change, name, why)
-        return after
+    async def change(
+        self, transition: Transition, cause: Cause | None, *, promotes: bool = False
+    ) -> VolumeRecord:
+        """Change the record, and tell who was taken in or out by that, and who was promoted."""
+
+        def owes(before: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            events = []
+            for name in self.config.members:
+                if before.counts(name) != after.counts(name):
+                    change = "taken_in" if after.counts(name) else "taken_out"
+                    why = cause or self.reports.lacks_writes(self.volume, after.epoch, name)
+                    events += set_changed(after, self.node, change, name, why)
+            if promotes:
+                events += set_changed(after, self.node, "promoted", self.node, cause)
+            return events
+
+        return await self.record_store.change(self.volume, transition, within=WITHIN, owes=owes)
 
     async def reconcile(self) -> None:
         """Refresh the status, and make the record say which copies have every write."""
@@ -106,8 +111,6 @@ class Member:
         """Make the first record: this copy has the content."""
         members = list(self.config.members)
         record = membership.create(self.volume, uuid7(), self.status.size, members, self.node)
-        await self.record_store.create(record, within=WITHIN)
-        data = VolumeCreated(
-            volume=self.volume, node=self.node, epoch=0, size=record.size, members=members
+        await self.record_store.create(
+            record, within=WITHIN, owes=lambda _, first: created(first, self.node, cause)
         )
-        self.reports.publish(self.volume, data, cause)

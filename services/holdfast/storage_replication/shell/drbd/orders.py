@@ -8,7 +8,6 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import (
     VolumeActivated,
-    VolumeLossAccepted,
     VolumeRefused,
     VolumeReleased,
 )
@@ -37,7 +36,7 @@ async def obey(member: Member, order: VolumeOrder) -> Acknowledged:
             work = _activate if order.action == "activate" else _release
             return Acknowledged(ok=True, event=await work(member, order, cause))
     except HoldfastError as error:
-        reason = f"{error.problem}; {error.cure}"[:1000]
+        reason = f"{error.problem}; {error.cure}"
     data = VolumeRefused(volume=order.volume, node=order.node, epoch=order.epoch, reason=reason)
     return Acknowledged(
         ok=False, error=reason, event=member.reports.publish(order.volume, data, cause)
@@ -58,14 +57,12 @@ async def _activate(member: Member, order: VolumeOrder, cause: Cause) -> str | N
         await member.resource.require_settings()
     member.epoch_store.store(volume, StoredEpoch(mark=wanted))
     async with member.recording:
-        status, now = await member.refresh(), clock.wall_time()
+        status, now = await member.refresh(), clock.read()
         record = await member.change(
-            lambda old: drbd_rules.promote(old, member.config, node, epoch, status, at=now), cause
+            lambda old: drbd_rules.promote(old, member.config, node, epoch, status, now=now),
+            cause,
+            promotes=True,
         )
-    member.reports.set_changed(record, node, "promoted", node, cause)
-    if record.loss:
-        loss = VolumeLossAccepted(volume=volume, node=node, epoch=epoch, loss=record.loss)
-        member.reports.publish(volume, loss, cause)
     await member.resource.promote(force=bool(record.loss) and status.disk == "Outdated")
     await member.refresh()
     member.epoch_store.store(volume, StoredEpoch(mark=wanted, active=True))

@@ -68,7 +68,8 @@ class Reporter:
         """The signal for a `fence-peer` handler that did not reach this service when it was due."""
         problem = (
             "DRBD's `fence-peer` handler did not reach storage_replication, so a failover to this "
-            "node would fail; see `dmesg` and SELinux in docs/drbd.md, then restart that service"
+            "node would fail; "
+            "see `dmesg` and SELinux in `holdfast manual drbd`, then restart that service"
         )
         self._degraded(ProbeName.FENCE_PEER, "" if heard else problem, "the handler works")
 
@@ -80,8 +81,8 @@ class Reporter:
         return VolumePulse(
             volume=member.volume,
             driver="drbd",
-            standing=copy_status(record, member.node, clock.wall_time()),
-            problem=(self._failure() if member.active else self._unfit())[:200],
+            standing=copy_status(record, member.node, clock.read()),
+            problem=(self._failure() if member.active else self._unfit()),
             intact=status.disk == UP_TO_DATE,
             split=member.split,
             role="primary" if serves else "replica" if status.role else "off",

@@ -41,7 +41,7 @@ async def carry_out(member: Member, request: VolumeRequest) -> VolumeAnswer:
             ok, text = True, await _done(member, request, cause)
     except HoldfastError as error:
         ok, text = False, f"{error.problem}; {error.cure}"
-    return VolumeAnswer(ok=ok, text=text[:1000], incident=cause.incident)
+    return VolumeAnswer(ok=ok, text=text, incident=cause.incident)
 
 
 async def _loaded(member: Member) -> None:
@@ -66,7 +66,9 @@ async def _done(member: Member, request: VolumeRequest, cause: Cause) -> str:
             return await _resize(member)
         case AcceptLoss():
             return await _accept_loss(member, request, cause)
-    raise _refused(member, "Holdfast leaves that to DRBD", "use `drbdadm`; see docs/drbd.md")
+    raise _refused(
+        member, "Holdfast leaves that to DRBD", "use `drbdadm`; see `holdfast manual drbd`"
+    )
 
 
 async def _resize(member: Member) -> str:
@@ -177,9 +179,9 @@ async def _discard(member: Member, cause: Cause) -> None:
 async def _accept_loss(member: Member, request: AcceptLoss, cause: Cause) -> str:
     if why := drbd_rules.unusable(member.status):
         raise _refused(member, why, f"bring {member.peer} back, or restore a backup")
-    node, now = member.node, clock.wall_time()
+    node, now = member.node, clock.read()
     await member.change(
-        lambda old: transitions.accept_loss(old, node, request.operator, request.stated, at=now),
+        lambda old: transitions.accept_loss(old, node, request.operator, request.stated, now=now),
         cause,
     )
     return f"{node} may be promoted within {LOSS_VALID_FOR / 60:g} minutes"

@@ -305,7 +305,7 @@ class Agent:
         self._end_reported = True
         epoch = self._epoch_store.of(self.volume).mark.epoch
         data = VolumeDataPathEnded(
-            volume=self.volume, node=self.copy.node, epoch=epoch, reason=reason[:1000]
+            volume=self.volume, node=self.copy.node, epoch=epoch, reason=reason
         )
         self.reports.publish(self.volume, data, None)
         self.changed()
@@ -363,9 +363,7 @@ class Agent:
         if order.action == "receive":  # the operator who asked for the move reads it
             reason = f"{reason}: {cure}"
         if order.action != "activate":
-            return Acknowledged(ok=False, error=reason[:1000])
-        data = VolumeRefused(
-            volume=self.volume, node=order.node, epoch=order.epoch, reason=reason[:1000]
-        )
+            return Acknowledged(ok=False, error=reason)
+        data = VolumeRefused(volume=self.volume, node=order.node, epoch=order.epoch, reason=reason)
         event = self.reports.publish(self.volume, data, Cause(order.incident, order.cause))
-        return Acknowledged(ok=False, error=reason[:1000], event=event)
+        return Acknowledged(ok=False, error=reason, event=event)

@@ -22,7 +22,7 @@ from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.role import Role, reachable
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
 from holdfast.storage_replication.shell.reports import Reports
-from holdfast.timing import backoff
+from holdfast.timing import Clocks, backoff
 from holdfast.volumes import VolumeRecord
 
 LOOK_EVERY, LOOK_AT_LEAST_EVERY = 1.0, 8.0
@@ -35,8 +35,8 @@ RELEASE_WITHIN = 0.5
 _log = logging.getLogger("holdfast.storage")
 
 
-def behind(record: VolumeRecord, state: State, now: str) -> list[str]:
-    """The members that this copy could bring up to date. `now`: wall time."""
+def behind(record: VolumeRecord, state: State, now: Clocks) -> list[str]:
+    """Return the members that this copy could bring up to date."""
     deputy = record.released and state.member in record.in_sync and state.intact
     if not (record.primary == state.member or deputy) or state.failed or is_stale(record, state):
         return []
@@ -90,7 +90,7 @@ class CatchUp:
             record, state = self._record_store.record(self._copy.volume), self._supervisor.state
             if record is None or state is None or self._in_use():
                 continue
-            names = behind(record, state, clock.wall_time())
+            names = behind(record, state, clock.read())
             if names or self._due():
                 await self._release(record, state)
             if not names and not state.resync_only:

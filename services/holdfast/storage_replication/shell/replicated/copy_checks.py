@@ -47,7 +47,8 @@ def kept(copy: LocalCopy) -> str:
         return ""
     return (
         f"a resync has replaced data that only the copy on {copy.node} had, and has kept it in "
-        f"{copy.folder}/{', '.join(names[:5])}: delete that unless you need it (docs/volumes.md)"
+        f"{copy.folder}/{', '.join(names[:5])}: "
+        "delete that unless you need it (`holdfast manual volumes`)"
     )
 
 

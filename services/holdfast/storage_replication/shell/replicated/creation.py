@@ -20,7 +20,6 @@ from holdfast.config.volumes import size_in_bytes
 from holdfast.errors import HoldfastError
 from holdfast.events import Health, Layer
 from holdfast.events.health import HealthSignal
-from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
 from holdfast.local.paths import COPIES
 from holdfast.probes import ProbeName
@@ -31,7 +30,7 @@ from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.renewal import first_record
-from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.storage_replication.shell.reports import Cause, Reports, created
 from holdfast.storage_replication.shell.worker import StillHanging, Worker
 from holdfast.wire.volumes import BlankCopy, VolumePulse
 
@@ -89,7 +88,7 @@ class BlankScan:
         if mark.epoch:
             return (
                 f"{copy.node} served it at epoch {mark.epoch}, and its record is not there any "
-                "more: see `Lost records` in docs/disaster.md"
+                "more: see `Lost records` in `holdfast manual disaster`"
             )
         return copy.of_another_record("")
 
@@ -205,6 +204,7 @@ class AutoCreation:
         self._survey = BlankScan(copy, epoch_store)
         self._pulses: dict[str, MemberReport] = {}
         self._news = asyncio.Event()
+        self._cause: Cause | None = None
         self._uuid = uuid7()
         self.blank: BlankCopy | None = None
         """For the pulse."""
@@ -266,13 +266,6 @@ class AutoCreation:
         """Whether there is a record now."""
         copy, size, members = self._copy, self._own.size, self._own.members
         record = membership.create_blank(copy.volume, self._uuid, size, members)
-        try:
-            await self._record_store.create(record, within=CREATE_WITHIN)
-        except ChangeRefused:
-            return True  # somebody else was first
-        except HoldfastError as error:
-            self.problem = error.problem
-            return False
         data = HealthSignal(
             layer=Layer.STORAGE,
             node=copy.node,
@@ -282,9 +275,18 @@ class AutoCreation:
             previous=Health.UNKNOWN,
             reason=f"it is new: its copies on {', '.join(members)} hold nothing yet",
         )
-        seen = self._reports.publish(copy.volume, data, None)
-        created = VolumeCreated(
-            volume=copy.volume, node=copy.node, epoch=0, size=size, members=members
-        )
-        self._reports.publish(copy.volume, created, Cause(seen, seen))
+        if self._cause is None:
+            seen = self._reports.publish(copy.volume, data, None)
+            self._cause = Cause(seen, seen)
+        try:
+            await self._record_store.create(
+                record,
+                within=CREATE_WITHIN,
+                owes=lambda _, first: created(first, copy.node, self._cause),
+            )
+        except ChangeRefused:
+            return True  # somebody else was first
+        except HoldfastError as error:
+            self.problem = error.problem
+            return False
         return True

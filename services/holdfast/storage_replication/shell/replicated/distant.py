@@ -24,8 +24,22 @@ class DistantCopies:
 
     def __init__(self, copy: LocalCopy, reports: Reports) -> None:
         self._copy, self._reports = copy, reports
-        self.complete_at: dict[str, str] = {}
-        """Wall time by member. Replaced as a whole, since the gauges read it in a thread."""
+        self._complete: dict[str, tuple[str, float]] = {}
+        """By member, that time on the primary's wall clock and on this node's monotonic clock.
+        Replaced as a whole, since the gauges read it in a thread."""
+
+    @property
+    def complete_at(self) -> dict[str, str]:
+        """Return the wall time up to which each member has every write."""
+        return {name: at for name, (at, _) in self._complete.items()}
+
+    def recall(self, stored: dict[str, str]) -> None:
+        """Take the times from before a restart for the members of which nothing newer is known."""
+        for name in stored.keys() - self._complete.keys():
+            self._note(name, stored[name], wall_seconds(stored[name], clock.wall_time()))
+
+    def _note(self, name: str, at: str, ago: float) -> None:
+        self._complete = self._complete | {name: (at, clock.monotonic() - ago)}
 
     def measure(self, record: VolumeRecord, state: State) -> None:
         """As the primary. A resync does not count before its end: a rescue would undo it."""
@@ -33,11 +47,9 @@ class DistantCopies:
         for name in self._copy.distant:
             member, known = state.members.get(name), record.members.get(name)
             if member is not None and member.phase == "streaming":
-                self.complete_at = self.complete_at | {
-                    name: clock.wall_time_ago(member.lag_seconds)
-                }
+                self._note(name, clock.wall_time_ago(member.lag_seconds), member.lag_seconds)
             elif known is None or not known.counted:
-                self.complete_at = {n: at for n, at in self.complete_at.items() if n != name}
+                self._complete = {n: at for n, at in self._complete.items() if n != name}
             problem = (
                 f"a rescue on {name} would lose more than the last {limit:g} s: check that host "
                 "and the link to it, or raise `distant_lag`"
@@ -54,15 +66,14 @@ class DistantCopies:
 
     def hear(self, pulse: VolumePulse) -> None:
         """Another member's pulse."""
-        told = {one.node: one.complete_at for one in pulse.members if one.complete_at}
-        self.complete_at = self.complete_at | told
+        for member in pulse.members:
+            if member.complete_at:
+                self._note(member.node, member.complete_at, member.rescue_loses or 0.0)
 
     def losses(self) -> dict[str, float]:
         """By distant member, the seconds whose writes it may lack."""
-        now, known = clock.wall_time(), self.complete_at
-        return {
-            name: wall_seconds(known[name], now) for name in self._copy.distant if name in known
-        }
+        known, now = self._complete, clock.monotonic()
+        return {name: now - known[name][1] for name in self._copy.distant if name in known}
 
     def shown(self, pulse: VolumePulse) -> VolumePulse:
         """This node's pulse with these times."""

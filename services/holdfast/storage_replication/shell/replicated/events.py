@@ -78,7 +78,7 @@ def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
     match reported.what:
         case MemberLost(member, reason) | MemberRefused(member, reason):
             return VolumeMemberLost(
-                volume=volume, node=node, epoch=epoch, member=member, reason=reason[:1000]
+                volume=volume, node=node, epoch=epoch, member=member, reason=reason
             )
         case MemberJoined(member):
             return VolumeMemberJoined(volume=volume, node=node, epoch=epoch, member=member)
@@ -148,7 +148,7 @@ def ended(volume: str, node: str, epoch: int, result: VerifyCut | Repaired) -> E
     """The event for a comparison that was cut off, or for the end of a repair."""
     if isinstance(result, VerifyCut):
         return VolumeVerifyCut(
-            volume=volume, node=node, epoch=epoch, member=result.member, reason=result.reason[:1000]
+            volume=volume, node=node, epoch=epoch, member=result.member, reason=result.reason
         )
     return VolumeRepaired(
         volume=volume,
@@ -156,7 +156,7 @@ def ended(volume: str, node: str, epoch: int, result: VerifyCut | Repaired) -> E
         epoch=epoch,
         member=result.member,
         ranges=result.ranges,
-        problem=result.problem.replace("repair VOLUME", f"repair {volume}")[:1000],
+        problem=result.problem.replace("repair VOLUME", f"repair {volume}"),
         source=result.source,
         changed=result.changed,
         saved=result.saved,

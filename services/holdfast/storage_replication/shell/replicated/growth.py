@@ -15,7 +15,7 @@ from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
-from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.storage_replication.shell.reports import Cause, Reports, set_changed
 
 ORDER_WITHIN = 22.0
 """Seconds: more than a data path takes to say that a member has not grown yet."""
@@ -108,10 +108,10 @@ class Growth:
             return
         if self._cause is None:
             self._cause = self._reports.asked(volume, "configuration", "resize_volume")
-        changed = await self._record_store.change(
+        await self._record_store.change(
             volume,
             lambda now: membership.resize(now, node, state.epoch, size),
             within=CHANGE_WITHIN,
+            owes=lambda _, after: set_changed(after, node, "resized", node, self._cause),
         )
-        self._reports.set_changed(changed, node, "resized", node, self._cause)
         self._cause, self.unreported = None, size == self._size_at_start

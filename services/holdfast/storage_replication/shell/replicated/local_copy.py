@@ -145,7 +145,8 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         resyncing = ", in the middle of a resync" if found.resyncing else ""
         return (
             f"{self.node} has a copy of it at epoch {found.epoch}{resyncing}, under a record that "
-            f"is not there any more ({found.uuid}): see `Lost records` in docs/disaster.md"
+            f"is not there any more ({found.uuid}): "
+            "see `Lost records` in `holdfast manual disaster`"
         )
 
     def of_a_removed_volume(self) -> str:

@@ -10,8 +10,10 @@ from msgspec import UNSET
 
 from holdfast import clock
 from holdfast.bus import subjects
+from holdfast.bus.debts import Debts
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import ReplicatedVolume
+from holdfast.outbox import owed_events
 from holdfast.service import Runtime
 from holdfast.storage_replication import control
 from holdfast.storage_replication.control import MemberState, State
@@ -33,10 +35,13 @@ from holdfast.storage_replication.shell.replicated.verification import Verificat
 from holdfast.storage_replication.shell.reports import Reports
 from holdfast.structs import replace
 from holdfast.telemetry.metrics import MEMBER, VOLUME
+from holdfast.timing import Clocks
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, RecoveryPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
+WRITER_TELLS_WITHIN = 3.0
+"""Seconds that the writer of a record has to publish its events, before other nodes do."""
 Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
 
 
@@ -101,7 +106,10 @@ class ReplicatedVolumes:
     def __init__(self, rt: Runtime, epoch_store: EpochStore, changed: Callable[[], None]) -> None:
         self._rt, self._epoch_store, self._changed = rt, epoch_store, changed
         self.reports = Reports(rt.place, rt.outbox.emit, changed)
-        self.record_store = RecordStore(VolumeStore(rt.bus), self._recorded)
+        self._debts = Debts()
+        rt.outbox.note_owed = self._debts.note
+        store = VolumeStore(rt.bus, self._debts)
+        self.record_store = RecordStore(store, self._recorded, self.reports.tell)
         self.agents: dict[str, Agent] = {}
         self._creations: dict[str, AutoCreation] = {}
         self._filesystems: dict[str, FilesystemGrowth] = {}
@@ -116,6 +124,12 @@ class ReplicatedVolumes:
                 self._add(copy)
         if rt.telemetry is not None:
             register_gauges(rt.telemetry, self.agents.values())
+
+    async def tell_owed(self) -> None:
+        """Publish, until cancelled, what any node has stored in a record and has not told (I14)."""
+        await owed_events.run(
+            self._rt.bus, self._rt.outbox, self._debts, patience=WRITER_TELLS_WITHIN
+        )
 
     def configure(self) -> list[str]:
         """Take over the configuration: sizes, clients, and the volumes of this node that are new,
@@ -250,10 +264,10 @@ class ReplicatedVolumes:
 
     def pulses(self) -> list[VolumePulse]:
         """How the volumes stand."""
-        now = clock.wall_time()
+        now = clock.read()
         return [self._pulse(agent, now) for agent in self.agents.values()]
 
-    def _pulse(self, agent: Agent, now: str) -> VolumePulse:
+    def _pulse(self, agent: Agent, now: Clocks) -> VolumePulse:
         copy, record = agent.copy, agent.record
         creation, filesystem = self._creations[copy.volume], self._filesystems[copy.volume]
         problem = agent.supervisor.problem if record else creation.problem

@@ -17,7 +17,7 @@ from holdfast.storage_replication.disk import backing, superblock
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import kill
-from holdfast.storage_replication.shell.reports import Cause
+from holdfast.storage_replication.shell.reports import Cause, set_changed
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
@@ -43,10 +43,12 @@ async def renew(agent: Agent, cause: Cause) -> str:
     except OSError as error:
         problem = f"the copy on {copy.node} cannot be renewed: {str(error) or 'no record is seen'}"
         raise ChangeRefused(problem, place=place, cure="correct that, and repeat this") from error
-    record = await agent.record_store.change(
-        agent.volume, lambda now: membership.renew_member(now, copy.node), within=WITHIN
+    await agent.record_store.change(
+        agent.volume,
+        lambda now: membership.renew_member(now, copy.node),
+        within=WITHIN,
+        owes=lambda _, after: set_changed(after, copy.node, "added", copy.node, cause),
     )
-    agent.reports.set_changed(record, copy.node, "added", copy.node, cause)
     return f"{copy.node} gets a fresh copy{aside and f'; its old file is now {aside}'}"
 
 
@@ -82,7 +84,8 @@ def first_record(copy: LocalCopy) -> VolumeRecord | None:
 
     Once the copy has had an epoch of the new cluster, that record is outdated.
     """
-    for record in rebuilt(copy.secrets).volumes:
+    left = rebuilt(copy.secrets)
+    for record in left.volumes:
         if (record.volume, record.in_sync) != (copy.volume, [copy.node]):
             continue
         if copy.instance() != record.members[copy.node].instance:
@@ -90,7 +93,8 @@ def first_record(copy: LocalCopy) -> VolumeRecord | None:
         store = FolderStore(copy.folder, SmallFile)
         found = superblock.load(store, str(copy.folder))
         if found is not None and found.epoch < record.epoch:
-            # So the other copies keep what their resync replaces (V10).
-            superblock.save(store, replace(found, loss_epoch=record.epoch))
+            if record.volume not in left.lagging:
+                # So the other copies keep what their resync replaces (V10).
+                superblock.save(store, replace(found, loss_epoch=record.epoch))
             return record
     return None

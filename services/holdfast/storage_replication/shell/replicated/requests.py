@@ -3,9 +3,9 @@
 from collections.abc import Awaitable, Callable
 
 from holdfast import clock
+from holdfast.codes import Code, Coded, code_of
 from holdfast.config.volumes import size_in_bytes
 from holdfast.errors import HoldfastError
-from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
 from holdfast.storage_replication.control import FallBack, State
 from holdfast.storage_replication.core import membership, transitions
@@ -13,7 +13,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.renewal import renew
-from holdfast.storage_replication.shell.reports import Cause
+from holdfast.storage_replication.shell.reports import Cause, created, set_changed
 from holdfast.volumes import LOSS_VALID_FOR, VolumeRecord
 from holdfast.wire.volumes import (
     AcceptLoss,
@@ -51,10 +51,9 @@ async def carry_out(
     try:
         text = await _done(agent, request, cause, compare)
     except HoldfastError as error:
-        return VolumeAnswer(
-            ok=False, text=f"{error.problem}; {error.cure}"[:1000], incident=cause.incident
-        )
-    return VolumeAnswer(ok=True, text=text[:1000], incident=cause.incident)
+        text, code = f"{error.problem}; {error.cure}", code_of(error.problem)
+        return VolumeAnswer(ok=False, text=text, incident=cause.incident, code=code)
+    return VolumeAnswer(ok=True, text=text, incident=cause.incident)
 
 
 async def _done(agent: Agent, request: VolumeRequest, cause: Cause, compare: Compare | None) -> str:
@@ -98,19 +97,13 @@ async def _create(agent: Agent, request: CreateVolume, cause: Cause) -> str:
         overwrite=request.overwrite,
     )
     try:
-        await agent.record_store.create(record, within=CREATE_WITHIN)
+        await agent.record_store.create(
+            record, within=CREATE_WITHIN, owes=lambda _, first: created(first, copy.node, cause)
+        )
     except ChangeRefused:
         if (present := agent.record) is None:
             raise
         return _created(present, copy.node, request)
-    data = VolumeCreated(
-        volume=agent.volume,
-        node=copy.node,
-        epoch=0,
-        size=record.size,
-        members=list(record.members),
-    )
-    agent.reports.publish(agent.volume, data, cause)
     return f"{record.size} bytes, with the content that {copy.node} has"
 
 
@@ -139,22 +132,22 @@ async def _member(agent: Agent, request: ChangeMember, cause: Cause) -> str:
                 cure=f"add `[volumes.{agent.volume}.members.{member}]` with `holdfast config edit`",
             )
         await agent.member_sync.settled(within=WITHIN)  # of an earlier membership nothing is left
-        changed = await agent.record_store.change(
+        await agent.record_store.change(
             agent.volume,
             lambda now: membership.add_member(
                 now, node, state.epoch, member, overwrite=request.overwrite
             ),
             within=WITHIN,
+            owes=lambda _, after: set_changed(after, node, "added", member, cause),
         )
-        agent.reports.set_changed(changed, agent.copy.node, "added", member, cause)
         agent.member_sync.wake()
         return f"{member} gets a copy now; `holdfast volume status` shows how far it is"
-    changed = await agent.record_store.change(
+    await agent.record_store.change(
         agent.volume,
         lambda now: membership.remove_member(now, node, state.epoch, member),
         within=WITHIN,
+        owes=lambda _, after: set_changed(after, node, "removed", member, cause),
     )
-    agent.reports.set_changed(changed, agent.copy.node, "removed", member, cause)
     await agent.member_sync.settled(within=WITHIN)
     return f"{member} keeps its data, but is no longer a copy of the volume"
 
@@ -176,8 +169,9 @@ async def _resize(agent: Agent) -> str:
             cure="every copy needs room for the new size; the volume then grows by itself",
         )
     if served(agent)[2].size == record.size and not agent.growth.unreported:
+        problem = f"there is nothing to grow: it has the {wanted} bytes of the configuration in use"
         raise ChangeRefused(
-            f"there is nothing to grow: it has the {wanted} bytes of the configuration in use",
+            Coded(problem, Code.NOTHING_TO_GROW),
             place=place,
             cure="raise `size` with `holdfast config edit`, which also grows it",
         )
@@ -233,7 +227,7 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
     await agent.record_store.change(
         agent.volume,
         lambda now: transitions.accept_loss(
-            now, node, request.operator, request.stated, at=clock.wall_time()
+            now, node, request.operator, request.stated, now=clock.read()
         ),
         within=WITHIN,
     )

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
-from holdfast.events.storage import VolumeLossAccepted
+from holdfast.events import Draft
 from holdfast.storage_replication.control import Arrival, Demote, Promote, State
 from holdfast.storage_replication.core import generations, restores, transitions
 from holdfast.storage_replication.core.transitions import (
@@ -22,7 +22,7 @@ from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.client import Client, DataPathFailed
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
-from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.storage_replication.shell.reports import Cause, Reports, set_changed
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
@@ -139,7 +139,7 @@ class Role:
         ]
         present = await reachable(copy, others, state.primary if state.primary_silent else "")
         found: list[tuple[VolumeRecord, Promoted]] = []
-        at = clock.wall_time()
+        now = clock.read()
         led = (state.epoch, state.primary) == (epoch, copy.node)
 
         def transition(record: VolumeRecord) -> VolumeRecord:
@@ -169,20 +169,27 @@ class Role:
                 "" if idle else copy.max_lag(),
                 asynchronous=asynchronous,
                 intact=state.intact,
-                at=at,
+                now=now,
                 restore=restore,
             )
-            own = own._replace(record=transitions.without_distant(own.record, copy.distant, at))
+            own = own._replace(
+                record=transitions.without_distant(own.record, copy.distant, now.time)
+            )
             _require_known(copy, own.record)
             found.append((record, own))
             return generations.accept(replace(own.record, released=idle), latest)
 
-        record = await self._record_store.change(self._volume, transition, within=CHANGE_WITHIN)
+        def owes(before: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            if before.epoch >= epoch:
+                return []
+            return set_changed(after, copy.node, "promoted", copy.node, cause)
+
+        record = await self._record_store.change(
+            self._volume, transition, within=CHANGE_WITHIN, owes=owes
+        )
         # Of several attempts the last one on an earlier epoch was written, with an answer or
         # without: had it not been, the next would have met an earlier epoch, too.
-        replaced, own = next((one for one in reversed(found) if one[0].epoch < epoch), found[-1])
-        if replaced.epoch < epoch:
-            self._publish_promoted(record, cause)
+        _, own = next((one for one in reversed(found) if one[0].epoch < epoch), found[-1])
         return record, epoch if led else own.kept_from
 
     async def healthy(self) -> State:
@@ -202,15 +209,6 @@ class Role:
                 cure=f"see {self._copy.folder}",
             )
         return state
-
-    def _publish_promoted(self, record: VolumeRecord, cause: Cause | None) -> None:
-        node = self._copy.node
-        self._reports.set_changed(record, node, "promoted", node, cause)
-        if record.loss:
-            data = VolumeLossAccepted(
-                volume=self._volume, node=node, epoch=record.epoch, loss=record.loss
-            )
-            self._reports.publish(self._volume, data, cause)
 
     async def leave(
         self, deadline: float = DEMOTE_WITHIN - 1.0, distant: float = DISTANT_WITHIN
@@ -256,20 +254,28 @@ class Role:
         if not members:
             return
         node = self._copy.node
+        causes: dict[str, Cause | None] = dict.fromkeys(members, cause)
+        for member in members if cause is None else ():
+            # The signal ends at once: a node that is no longer the primary forgets those of others.
+            causes[member] = self._reports.lacks_writes(self._volume, epoch, member)
+            self._reports.member(self._volume, epoch, member, "")
+
+        def owes(_: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            return [
+                draft
+                for member in members
+                for draft in set_changed(after, node, "taken_in", member, causes[member])
+            ]
+
         try:
-            record = await self._record_store.change(
+            await self._record_store.change(
                 self._volume,
                 lambda now: transitions.complete(now, node, epoch, members),
                 within=COMPLETE_WITHIN,
+                owes=owes,
             )
         except HoldfastError as error:
             _log.warning("volume %s: %s has all, unrecorded: %s", self._volume, members, error)
-            return
-        for member in members:
-            if cause is None:
-                self._reports.member_changed(record, node, "taken_in", member)
-            else:
-                self._reports.set_changed(record, node, "taken_in", member, cause)
 
 
 def _require_known(copy: LocalCopy, record: VolumeRecord) -> None:

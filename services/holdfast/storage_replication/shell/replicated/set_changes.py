@@ -9,6 +9,7 @@ import asyncio
 from typing import NamedTuple
 
 from holdfast import clock
+from holdfast.events import Draft
 from holdfast.storage_replication.control import Answer, Ask, State
 from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
@@ -16,7 +17,7 @@ from holdfast.storage_replication.shell.record_store import ChangeUnknown, Recor
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
-from holdfast.storage_replication.shell.reports import Reports
+from holdfast.storage_replication.shell.reports import Reports, set_changed
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
@@ -94,12 +95,10 @@ class SetChanges:
 
     async def _answer(self, question: _Question) -> Answer:
         node, ask = self._node, question.ask
-        before: list[VolumeRecord] = []
         at = clock.wall_time_ago(self._lag(ask.member))
 
         def transition(record: VolumeRecord) -> VolumeRecord:
             self._require_asked(question)
-            before.append(record)
             if ask.change == "take_out":
                 return transitions.take_out(record, node, ask.epoch, ask.member, at=at)
             return transitions.take_in(
@@ -111,13 +110,17 @@ class SetChanges:
                 instance=ask.instance,
             )
 
+        def owes(_: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            cause = self._reports.lacks_writes(self._volume, after.epoch, ask.member)
+            change = "taken_out" if ask.change == "take_out" else "taken_in"
+            return set_changed(after, node, change, ask.member, cause)
+
         try:
-            record = await self._record_store.change(self._volume, transition, within=WITHIN)
+            await self._record_store.change(self._volume, transition, within=WITHIN, owes=owes)
         except (ChangeRefused, ChangeUnknown) as error:
             return Answer(ask=ask.ask, agreed=False, reason=error.problem)
-        if record != before[0]:
-            change = "taken_out" if ask.change == "take_out" else "taken_in"
-            self._reports.member_changed(record, node, change, ask.member)
+        if ask.change != "take_out":
+            self._reports.member(self._volume, ask.epoch, ask.member, "")
         return Answer(ask=ask.ask, agreed=True)
 
     def _require_asked(self, question: _Question) -> None:

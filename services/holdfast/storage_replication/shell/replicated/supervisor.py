@@ -47,7 +47,6 @@ CHANGE_WITHIN = 5.0
 _log = logging.getLogger("holdfast.storage")
 Receive = Callable[[State | Ask | DataPathEvent], None]
 _STARTING = "its data path is being started"
-_NO_RECORD = "there is no record of it"
 
 
 class Process:
@@ -147,6 +146,7 @@ class Supervisor:
         self.replace_earlier = False
         """A data path of an earlier version is replaced even while it follows no primary."""
         self._recorded = asyncio.Event()
+        self._lacks_record = False
         self._failures = RestartSchedule()
         self._pages = LostPages(Path(copy.config.members[copy.node].path), copy.doubt)
         self._last_message_at: float | None = None
@@ -192,14 +192,15 @@ class Supervisor:
     def recorded(self) -> None:
         """The record is seen: perhaps the first one, for which this waits."""
         self._recorded.set()
-        if self.problem == _NO_RECORD:
-            self.problem = _STARTING
+        if self._lacks_record:
+            self.problem, self._lacks_record = _STARTING, False
 
     async def _once(self) -> str:
         """From finding or starting the data path to the end of the connection. Why it ended."""
         record = self._record_store.record(self._copy.volume)
+        self._lacks_record = record is None
         if record is None:
-            return _NO_RECORD
+            return "there is no record of it"
         if problem := await self._unfit(record):
             return problem
         client = await self._connect(record)

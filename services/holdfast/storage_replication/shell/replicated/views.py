@@ -11,7 +11,7 @@ from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import ViewDone, ViewOrder
 from holdfast.storage_replication.control.views import VIEWS_SINCE, Step
 from holdfast.storage_replication.core.transitions import ChangeRefused, require_restored
-from holdfast.storage_replication.core.views import SEVERAL_ASYNCHRONOUS, refusal
+from holdfast.storage_replication.core.views import refusal
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.reports import Reports
 from holdfast.volumes import VolumeRecord
@@ -62,7 +62,7 @@ class Views:
         except NoView as refused:
             error = refused
         await _existing(self._agents.values(), request.id, "close")
-        return ViewsReply(problem=error.problem[:1000], cure=error.cure, transient=error.transient)
+        return ViewsReply(problem=error.problem, cure=error.cure, transient=error.transient)
 
     async def _open(self, request: OpenViews) -> ViewsReply:
         agents = [self._agent(volume) for volume in dict.fromkeys(request.volumes)]
@@ -126,7 +126,7 @@ def _allowed(agent: Agent, record: VolumeRecord | None, *, alone: bool) -> Volum
     except ChangeRefused as error:
         raise NoView(agent.volume, error.problem, error.cure, transient=False) from error
     problem = refusal(record, state, alone=alone)
-    if problem == SEVERAL_ASYNCHRONOUS:
+    if problem and not refusal(record, state, alone=True):
         cure = "use the node that runs the group, or stop the group"
         raise NoView(agent.volume, problem, cure, transient=False)
     if problem:
@@ -178,7 +178,7 @@ async def _existing(agents: Iterable[Agent], view: str, step: Step) -> list[View
 def _described(agent: Agent, done: ViewDone) -> list[View]:
     if done.view is None or agent.record is None:
         return []
-    fields = msgspec.structs.asdict(done.view) | {"broken": done.view.broken[:1000]}
+    fields = msgspec.structs.asdict(done.view) | {"broken": done.view.broken}
     return [View(volume=agent.volume, export=agent.volume, uuid=agent.record.uuid, **fields)]
 
 

@@ -14,6 +14,7 @@ from typing import Literal
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
+from holdfast.events import Draft
 from holdfast.events.storage import VolumeRestored, VolumeRestoreFailed, VolumeRestoreStarted
 from holdfast.local.nbd_client import NbdClient
 from holdfast.local.volume_image.folder import open_image
@@ -23,7 +24,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.nbd.server import unix_socket
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.role import RESTORE_SOCKET
-from holdfast.storage_replication.shell.reports import Cause
+from holdfast.storage_replication.shell.reports import Cause, drafted
 from holdfast.storage_replication.shell.restore.writing import Piece, Writer, received
 from holdfast.volumes import Restoring, VolumeRecord
 from holdfast.wire.restores import RestoreReply, RestoreVolumes
@@ -71,8 +72,8 @@ class Job:
             total=self._total,
             changed=sum(self._writer.changed),
             marked=bool(self._marked),
-            problem=f"{error.place}: {error.problem}"[:1000] if error else "",
-            cure=error.cure[:1000] if error else "",
+            problem=f"{error.place}: {error.problem}" if error else "",
+            cure=error.cure if error else "",
             socket=str(self._socket) if self._listener else "",
         )
 
@@ -154,17 +155,20 @@ class Job:
                 self._marked.append(agent)
             return marked
 
-        record = await agent.record_store.change(agent.volume, transition, within=CHANGE_WITHIN)
-        epoch = max(record.epoch, state.epoch) + 1
-        data = VolumeRestoreStarted(
-            volume=agent.volume,
-            node=agent.copy.node,
-            epoch=epoch,
-            cut_at=request.cut_at,
-            snapshot=request.snapshot or "",
+        def owes(_: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            data = VolumeRestoreStarted(
+                volume=agent.volume,
+                node=agent.copy.node,
+                epoch=max(after.epoch, state.epoch) + 1,
+                cut_at=request.cut_at,
+                snapshot=request.snapshot or "",
+            )
+            return [drafted(agent.volume, data, self._cause)]
+
+        record = await agent.record_store.change(
+            agent.volume, transition, within=CHANGE_WITHIN, owes=owes
         )
-        agent.reports.publish(agent.volume, data, self._cause)
-        return epoch
+        return max(record.epoch, state.epoch) + 1
 
     async def _promote(self, agent: Agent, epoch: int) -> None:
         await agent.role.take(epoch, self._cause, serve=False, restore=self.request.id)
@@ -176,16 +180,19 @@ class Job:
         finish = partial(
             restores.finish, node=agent.copy.node, epoch=epoch, restore=self.request.id
         )
-        record = await agent.record_store.change(agent.volume, finish, within=CHANGE_WITHIN)
-        data = VolumeRestored(
-            volume=agent.volume,
-            node=agent.copy.node,
-            epoch=epoch,
-            changed=self._writer.changed[index],
-            took=took,
-            unrestored=[name for name, one in record.members.items() if one.unrestored],
-        )
-        agent.reports.publish(agent.volume, data, self._cause)
+
+        def owes(_: VolumeRecord, after: VolumeRecord) -> list[Draft]:
+            data = VolumeRestored(
+                volume=agent.volume,
+                node=agent.copy.node,
+                epoch=epoch,
+                changed=self._writer.changed[index],
+                took=took,
+                unrestored=[name for name, member in after.members.items() if member.unrestored],
+            )
+            return [drafted(agent.volume, data, self._cause)]
+
+        await agent.record_store.change(agent.volume, finish, within=CHANGE_WITHIN, owes=owes)
 
     def _fail(self, error: HoldfastError) -> None:
         self._state, self._error = "failed", error
@@ -195,7 +202,7 @@ class Job:
                     volume=agent.volume,
                     node=agent.copy.node,
                     epoch=record.epoch,
-                    reason=error.problem[:1000],
+                    reason=error.problem,
                 )
                 agent.reports.publish(agent.volume, data, self._cause)
 

@@ -37,7 +37,7 @@ class Restores:
                 return await self._begin(request)
         except HoldfastError as error:
             problem = f"{error.place}: {error.problem}"
-            return RestoreReply(state="failed", problem=problem[:1000], cure=error.cure[:1000])
+            return RestoreReply(state="failed", problem=problem, cure=error.cure)
 
     def with_progress(self, pulse: VolumePulse) -> VolumePulse:
         """The pulse of a volume, with the progress of its restore if that runs here."""

@@ -29,7 +29,7 @@ class NotDone(HoldfastError):
     """A snapshot or an export is refused."""
 
     def __init__(self, problem: str, cure: str) -> None:
-        super().__init__(problem[:1000], place="storage_replication", cure=cure[:1000])
+        super().__init__(problem, place="storage_replication", cure=cure)
 
 
 def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:

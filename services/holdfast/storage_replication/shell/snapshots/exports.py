@@ -116,5 +116,5 @@ class Exports:
             self._heard[pulse.node] = monotonic(), pulse.volumes
 
     def _failed(self, group: str, reason: str) -> None:
-        failed = ExportFailed(group=group, node=self._rt.place, reason=reason[:1000])
+        failed = ExportFailed(group=group, node=self._rt.place, reason=reason)
         self._cuts.record(group, failed)

@@ -90,7 +90,7 @@ class Keeper:
         except NotDone as error:
             return ImageAnswer(problem=error.problem, cure=error.cure)
         except OSError as error:
-            return ImageAnswer(problem=str(error)[:1000], cure="check that disk")
+            return ImageAnswer(problem=str(error), cure="check that disk")
         return ImageAnswer()
 
     async def _list(self, name: str, wanted: str) -> SnapshotsReply:
@@ -166,9 +166,9 @@ class Keeper:
             self._fail(made, broken or problem, incident)
 
     def _fail(self, snapshot: Snapshot, reason: str, incident: str) -> None:
-        self._failed = replace(snapshot, problem=reason[:1000])
+        self._failed = replace(snapshot, problem=reason)
         failed = events.SnapshotFailed(
-            group=snapshot.group, node=snapshot.node, name=snapshot.name, reason=reason[:1000]
+            group=snapshot.group, node=snapshot.node, name=snapshot.name, reason=reason
         )
         self._cuts.record(snapshot.group, failed, incident)
 

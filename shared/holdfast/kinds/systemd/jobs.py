@@ -4,15 +4,16 @@ import asyncio
 import contextlib
 import os
 import re
+import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from holdfast.console.protect import crontabs
-from holdfast.kinds.systemd import packages
+from holdfast.kinds.systemd import crontabs, packages
 from holdfast.kinds.systemd.manager import booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.file_trees import is_below
 
 MOST_BYTES, MOST_SCRIPTS = 1 << 18, 8
 _PERIODS = ("hourly", "daily", "weekly", "monthly", "yearly")
@@ -30,29 +31,52 @@ class Job:
     file: str
     user: str
     text: str
+    timer: str = ""
+    """The timer's unit; empty for a cron job."""
 
 
-async def jobs_of(units: list[str], users: list[str], paths: list[str]) -> list[str]:
-    """A sentence for each job of the service with these units, users and data folders.
+class Belonging(NamedTuple):
+    """A job of a service, and the phrase that says why it is taken for one."""
 
-    Raises ActionFailed if systemd or the package manager does not answer.
+    job: Job
+    phrase: str
+
+    def advice(self, unit: str) -> str:
+        """Return the sentence about a job that does not follow the group of `unit`."""
+        protect = f"holdfast protect {shlex.quote(unit)}"
+        if self.job.timer:
+            cure = f"install it on every node, and run `{protect} --with {self.job.timer}`"
+        else:
+            cure = f"on every node, begin its command with `systemctl -q is-active {unit} &&`"
+        accept = f"`--leave {shlex.quote(self.job.file)}` accepts it"
+        return f"{self.phrase}, and does not follow the group: {cure}; {accept}"
+
+
+async def jobs_of(
+    units: list[str], users: list[str], paths: list[str], leave: Sequence[str]
+) -> list[Belonging]:
+    """Return the jobs of the service with these units, users and data folders.
+
+    A job whose file lies in `leave` is left out. Raises ActionFailed if systemd or the package
+    manager does not answer.
     """
     services = [SystemdResource(unit=one) for one in units]
     names = [one.name for one in services]
     jobs = await _timers(besides=names) if booted() else []
     jobs += await asyncio.to_thread(cron_jobs, Path("/"))
     installed = await packages.contents(await packages.owning(one.file for one in jobs))
-    return list(sentences(jobs, names, users, paths, installed))
+    undecided = [job for job in jobs if not is_below(job.file, leave)]
+    return list(belonging(undecided, names, users, paths, installed))
 
 
-def sentences(
+def belonging(
     jobs: Sequence[Job],
     units: Sequence[str],
     users: Collection[str],
     paths: Sequence[str],
     installed: Collection[str],
-) -> Iterator[str]:
-    """Why each job belongs to the service. `installed`: the files that packages own. Pure."""
+) -> Iterator[Belonging]:
+    """Yield the jobs that belong to the service. `installed`: the files that packages own. Pure."""
     packaged = {file.removeprefix("/usr") for file in installed}
     for job in jobs:
         unit = next((one for one in units if _names(job.text, one.removesuffix(".service"))), "")
@@ -61,9 +85,9 @@ def sentences(
         if job.user == "root" and job.file.removeprefix("/usr") in packaged:
             unit = ""  # the distribution's housekeeping is right on every node
         if named := next((one for one in paths if _names(job.text, one)), unit):
-            yield f"{job.title} names {named}"
+            yield Belonging(job, f"{job.title} names {named}")
         elif job.user in users and job.user != "root":
-            yield f"{job.title} runs as {job.user}"
+            yield Belonging(job, f"{job.title} runs as {job.user}")
 
 
 def _names(text: str, name: str) -> bool:
@@ -83,9 +107,8 @@ async def _timers(besides: Collection[str]) -> list[Job]:
 def _timer_job(timer: Mapping[str, Any], started: Mapping[str, Any]) -> Job:
     text = " ".join([started["Id"], *(repr(started.get(key, "")) for key in _NAMES)])
     user = started.get("User") or "root"
-    return Job(
-        f"the timer {timer['Id']}", timer["FragmentPath"], user, _with_scripts(Path("/"), text)
-    )
+    name, runs = timer["Id"], _with_scripts(Path("/"), text)
+    return Job(f"the timer {name}", timer["FragmentPath"], user, runs, name)
 
 
 def cron_jobs(root: Path) -> list[Job]:

@@ -1,0 +1,1 @@
+"""What runs on the machine of a light witness: its installation and its supervisor."""

@@ -1,0 +1,42 @@
+"""Runs the command of `routed_by`, which claims an address at the provider or asks who has it."""
+
+import sys
+from collections.abc import Sequence
+from typing import Literal
+
+from holdfast.kinds.address.routing import NEEDED, Holder
+from holdfast.local import programs
+from holdfast.local.environment import clean_environment
+
+CHECK_WITHIN = 25.0
+_SHIPPED = (sys.executable, "-I", "-m", "holdfast.kinds.address.provider")
+_MOST_OUTPUT = 4096
+
+
+class NoAnswer(Exception):
+    """The command could not tell who has the address, or could not claim it."""
+
+
+async def check(routed_by: Sequence[str], ip: str, node: str) -> tuple[Holder, str]:
+    """Return where the address is routed, and the command's name for that. Raises NoAnswer."""
+    ended = await _run(routed_by, "check", ip, node, CHECK_WITHIN)
+    if ended.code not in tuple(Holder):
+        raise NoAnswer(ended.reason)
+    return Holder(ended.code), ended.last_line
+
+
+async def claim(routed_by: Sequence[str], ip: str, node: str, within: float) -> None:
+    """Have the address routed to this node. Raises NoAnswer."""
+    ended = await _run(routed_by, "claim", ip, node, within)
+    if not ended.ok:
+        raise NoAnswer(ended.reason)
+
+
+async def _run(
+    routed_by: Sequence[str], verb: Literal["check", "claim"], ip: str, node: str, within: float
+) -> programs.Ended:
+    # If recovery dies, timeout(1) still ends the claim, which must not go on without a lease.
+    limit = ["timeout", "--signal=KILL", f"{within + 1:.1f}"]
+    command = [*limit, *(_SHIPPED if routed_by[0] in NEEDED else ()), *routed_by, verb, ip]
+    environment = clean_environment() | {"HOLDFAST_NODE": node}
+    return await programs.run(command, within, environment, most=_MOST_OUTPUT)

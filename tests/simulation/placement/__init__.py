@@ -1,0 +1,1 @@
+"""Properties of the placement, on drawn cluster files."""

@@ -1,0 +1,1 @@
+"""Routed hosts, whose router follows an emulator of AWS."""
