@@ -352,7 +352,7 @@ async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch
 def test_a_release_is_not_installed_into_the_reserve_of_the_disk(tmp_path, monkeypatch):
     monkeypatch.setattr(releases, "RELEASES", tmp_path / "releases")
     only_reserve_left(monkeypatch, tmp_path)
-    package = wheels.Package(release="new", wheel="", constraints="", wheels={})
+    package = wheels.Package(release="new", wheel="", constraints="", folder="", wheels={})
     with pytest.raises(Failed, match=r"needs 300 MiB .* reserve"):
         releases.install(package, "new", host=True)
     assert not list(releases.RELEASES.iterdir())

@@ -1,5 +1,9 @@
 """Which environment a place gets from a package, and which of the system's packages."""
 
+import hashlib
+import os
+import sys
+import tracemalloc
 import zipfile
 from importlib.metadata import version
 
@@ -8,7 +12,7 @@ import pytest
 from holdfast.console.deploy import drivers, prerequisites, releases, wheels
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, Systemd
-from holdfast.console.deploy.machine import RELEASES
+from holdfast.console.deploy.machine import RELEASES, Failed
 from holdfast.console.deploy.remote import Remote
 from holdfast.console.deploy.steps import Found
 from holdfast.errors import HoldfastError
@@ -36,8 +40,10 @@ class Steps:
         self.installed = None
 
     async def run(self, step, *arguments):
-        if step is releases.install:
-            self.installed = set(arguments[0]["wheels"])
+        assert step is releases.require_python
+
+    async def send(self, paths, *_arguments, **_options):
+        self.installed = {path.name for path in paths}
 
 
 async def provided(driver, runs, python, *, state="", upgrade=False, processor="x86_64", host=True):
@@ -139,3 +145,64 @@ async def test_a_package_that_cannot_be_had_stops_no_other(tmp_path, monkeypatch
     (tmp_path / "cluster.toml").touch()
     await prerequisites.install(remote, WEB)
     assert not (tmp_path / "asked").exists(), "a place of a cluster gets no packages"
+
+
+RECEIVER = """
+import hashlib, json, sys
+from holdfast.console.deploy.machine import received_file
+sys.stdin.readline()
+package = json.loads(sys.stdin.readline())[2][0]
+digests = [hashlib.sha256(received_file()).hexdigest() for _ in package["wheels"]]
+print(json.dumps({"result": digests}))
+"""
+
+
+def fake_ssh(folder, monkeypatch, program):
+    (folder / "ssh").write_text(f"#!{sys.executable}\n{program}")
+    (folder / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(folder))
+
+
+async def sent(package):
+    remote = Remote("alpha", "127.0.0.1", "root")
+    return await remote.send(wheels.files(package), releases.install, package, "new", host=True)
+
+
+async def test_a_package_is_sent_without_being_kept_in_memory(packaged, monkeypatch):
+    size = 1 << 20
+    for number in range(40):
+        (packaged / f"library{number}-1-py3-none-any.whl").write_bytes(os.urandom(size + number))
+    fake_ssh(packaged, monkeypatch, RECEIVER)
+    tracemalloc.start()
+    try:
+        received = await sent(wheels.read(packaged))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    contents = (file.read_bytes() for file in sorted(packaged.glob("*.whl")))
+    assert received == [hashlib.sha256(content).hexdigest() for content in contents]
+    assert peak < 5 * size
+
+
+async def test_a_step_that_reads_no_wheel_is_heard(packaged, monkeypatch):
+    (packaged / STABLE).write_bytes(bytes(4 << 20))
+    fake_ssh(packaged, monkeypatch, """print('{"failed": ["no room", "make some"]}')""")
+    with pytest.raises(HoldfastError, match="no room"):
+        await sent(wheels.read(packaged))
+
+
+async def test_a_wheel_that_is_deleted_during_a_rollout_is_named(packaged, monkeypatch):
+    fake_ssh(packaged, monkeypatch, RECEIVER)
+    package = wheels.read(packaged)
+    (packaged / STABLE).unlink()
+    with pytest.raises(HoldfastError, match=f"{STABLE}: cannot be read"):
+        await sent(package)
+
+
+def test_a_wheel_that_changes_during_a_rollout_is_not_installed(packaged, monkeypatch):
+    monkeypatch.setattr(releases, "RELEASES", packaged / "releases")
+    package = wheels.read(packaged)
+    (packaged / STABLE).write_text("another build")
+    with pytest.raises(Failed, match=f"{STABLE} has changed"):
+        releases.install(package, "new", host=True)
+    assert not (releases.RELEASES / "new/complete").exists()

@@ -171,7 +171,8 @@ class Systemd:
             needed = wheels.for_python(package, python)
             if not host:  # a host keeps its wheels, to install any other machine after a disaster
                 needed = wheels.for_processor(needed, found.get("processor", ""))
-            await place.remote.run(releases.install, needed, release, host)
+            paths = wheels.files(needed)
+            await place.remote.send(paths, releases.install, needed, release, host, sent=True)
         if self._named and self._note:
             with contextlib.suppress(HoldfastError):  # a later command then asks for the package
                 write(self._note, json.dumps([str(self._named.absolute()), package["release"]]))

@@ -3,6 +3,7 @@
 This file is sent over ssh with the steps (`steps.py`), so it uses the standard library only.
 """
 
+import base64
 import contextlib
 import fcntl
 import os
@@ -100,6 +101,11 @@ def run(
         output = (done.stdout + done.stderr).strip()[-2000:]
         raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {output}", cure)
     return done.stdout
+
+
+def received_file() -> bytes:
+    """Return the content of the next file that `Remote.send` sends with this step."""
+    return base64.b64decode(sys.stdin.readline())
 
 
 @contextlib.contextmanager

@@ -1,7 +1,7 @@
 """Makes and deletes the Python environments of a place. Sent over ssh: see `steps.py`."""
 
-import base64
 import contextlib
+import hashlib
 import os
 import shutil
 import sys
@@ -16,6 +16,7 @@ from holdfast.console.deploy.machine import (
     Failed,
     holdfast_starts,
     read_file,
+    received_file,
     run,
     this_python,
 )
@@ -45,8 +46,11 @@ def require_python(wheels: list[str]) -> str:
     return python
 
 
-def install(package: Package, release: str, host: bool) -> None:
-    """A Python environment beside those that are there."""
+def install(package: Package, release: str, host: bool, *, sent: bool = False) -> None:
+    """Make a Python environment beside those that are there.
+
+    The wheels are read from the package's folder, unless they are `sent` by `Remote.send`.
+    """
     environment = RELEASES / release
     if (environment / "complete").exists() and holdfast_starts(environment):
         return
@@ -56,8 +60,11 @@ def install(package: Package, release: str, host: bool) -> None:
     extras = [extra for extra, sign in _EXTRAS.items() if sign in names or len(names) == 1]
     wanted = ",".join([*extras, "host"] if host else extras)
     with tempfile.TemporaryDirectory(dir=environment) as room:
-        for name, content in package["wheels"].items():
-            Path(room, name).write_bytes(base64.b64decode(content))
+        for name, digest in package["wheels"].items():
+            content = received_file() if sent else Path(package["folder"], name).read_bytes()
+            if hashlib.sha256(content).hexdigest() != digest:
+                raise Failed(f"{name} has changed since the command began", "run the command again")
+            Path(room, name).write_bytes(content)
         Path(room, "constraints.txt").write_text(package["constraints"])
         run(
             *("nice", environment / "bin/pip", "install", "--quiet", "--no-cache-dir"),

@@ -1,13 +1,16 @@
 """Runs a step of the installer on another machine, with the user's own ssh and its settings."""
 
 import asyncio
+import base64
 import contextlib
 import inspect
+import itertools
 import json
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 from holdfast.console.deploy import (
@@ -57,6 +60,8 @@ _CHOOSER = (
     "found += filter(None, (shutil.which('python3.%d' % n) for n in range(40, 10, -1))); "
     "os.execv(found[0], [found[0], '-I', '-c', sys.argv[1]]) if found else print(sys.argv[2])"
 )
+_PIECE = 3 << 16
+"""Bytes of a file that are sent at once. A multiple of three has no padding in base64."""
 P = ParamSpec("P")
 R = TypeVar("R")
 
@@ -76,9 +81,17 @@ class Remote:
     user: str
 
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
-        """Keys travel on standard input only. Raises HoldfastError."""
-        lines = (_SOURCE, [step.__module__, step.__name__, args, kwargs])
-        output, complaint = await self._ssh(self.argv, "\n".join(map(json.dumps, lines)).encode())
+        """Run a step there. Keys travel on standard input only. Raises HoldfastError."""
+        return await self.send([], step, *args, **kwargs)
+
+    async def send(
+        self, paths: list[Path], step: Callable[P, R], *args: P.args, **kwargs: P.kwargs
+    ) -> R:
+        """Run a step that takes these files by `received_file`. Raises HoldfastError."""
+        call = [step.__module__, step.__name__, args, kwargs]
+        lines = (f"{json.dumps(part)}\n".encode() for part in (_SOURCE, call))
+        request = itertools.chain(lines, *map(_as_line, paths))
+        output, complaint = await self._ssh(self.argv, request)
         try:
             outcome = json.loads(output.splitlines()[-1])
         except (IndexError, ValueError):
@@ -92,7 +105,7 @@ class Remote:
     async def shell(self, script: str) -> tuple[bool, str]:
         """Whether a script for `sh` has failed, and its output. It needs no Python there."""
         request = f"PATH=$PATH:/usr/sbin:/sbin\n({script}\n) </dev/null 2>&1 && printf '\\0'\n"
-        output, complaint = await self._ssh(self._command(f"{self._sudo}sh"), request.encode())
+        output, complaint = await self._ssh(self._command(f"{self._sudo}sh"), [request.encode()])
         said = (output.removesuffix(b"\0") + complaint).decode(errors="replace")
         return not output.endswith(b"\0"), said
 
@@ -118,14 +131,14 @@ class Remote:
         """For a machine that does not answer."""
         return f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
 
-    async def _ssh(self, argv: tuple[str, ...], request: bytes) -> tuple[bytes, bytes]:
+    async def _ssh(self, argv: tuple[str, ...], request: Iterable[bytes]) -> tuple[bytes, bytes]:
         pipe = asyncio.subprocess.PIPE
         try:
             ssh = await asyncio.create_subprocess_exec(*argv, stdin=pipe, stdout=pipe, stderr=pipe)
         except OSError as error:
             raise self._no_answer(str(error)) from error
         try:
-            return await asyncio.wait_for(ssh.communicate(request), WITHIN)
+            return await asyncio.wait_for(_exchange(ssh, request), WITHIN)
         except TimeoutError:
             raise self._no_answer(f"none within {WITHIN:.0f} s") from None
         finally:
@@ -137,3 +150,37 @@ class Remote:
         if _NO_PYTHON.search(why):
             return NoAnswer(_TOO_OLD[0], place=self.place, cure=_TOO_OLD[1])
         return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=self.cure)
+
+
+def _as_line(path: Path) -> Iterator[bytes]:
+    """Yield a file as one line of base64, piece by piece. Raises HoldfastError."""
+    try:
+        with path.open("rb") as file:
+            while piece := file.read(_PIECE):
+                yield base64.b64encode(piece)
+    except OSError as error:
+        cure = "put the file back, and run the command again"
+        problem = f"cannot be read: {error.strerror}"
+        raise HoldfastError(problem, place=str(path), cure=cure) from error
+    yield b"\n"
+
+
+async def _exchange(
+    ssh: asyncio.subprocess.Process, request: Iterable[bytes]
+) -> tuple[bytes, bytes]:
+    """Write the request no faster than it is read, and return the output and the complaints."""
+    stdin, stdout, stderr = ssh.stdin, ssh.stdout, ssh.stderr
+    assert stdin is not None
+    assert stdout is not None
+    assert stderr is not None
+
+    async def write() -> None:
+        # A step that has failed, or has nothing to do, does not read the rest.
+        with contextlib.suppress(ConnectionError), contextlib.closing(stdin):
+            for piece in request:
+                stdin.write(piece)
+                await stdin.drain()
+
+    output, complaint, _ = await asyncio.gather(stdout.read(), stderr.read(), write())
+    await ssh.wait()
+    return output, complaint

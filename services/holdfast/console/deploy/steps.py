@@ -154,8 +154,8 @@ def bus_is_well(manifest: Manifest) -> bool:
 
 
 def serve() -> None:
-    """One step from standard input; its outcome is the last line of standard output."""
-    module, name, arguments, options = json.load(sys.stdin)
+    """Run the step that the next line of standard input names, and print its outcome last."""
+    module, name, arguments, options = json.loads(sys.stdin.readline())
     step: Callable[..., object] = getattr(sys.modules[module], name)
     try:
         with session():

@@ -3,9 +3,7 @@
 This file is sent over ssh with the steps (`steps.py`), so it uses the standard library only.
 """
 
-import base64
 import hashlib
-import io
 import re
 import zipfile
 from collections.abc import Collection, Iterable
@@ -20,34 +18,46 @@ _FOR_ONE_PROCESSOR = re.compile(r"linux\w*?_(x86_64|aarch64|ppc64le|s390x|riscv6
 
 
 class Package(TypedDict):
-    """`wheels` are in base64, by name; `wheel` names Holdfast's own."""
+    """A list of the wheels in `folder`, which are too large to be kept in memory."""
 
     release: str
     wheel: str
+    """The name of Holdfast's own wheel."""
     constraints: str
+    folder: str
     wheels: dict[str, str]
+    """The SHA-256 of each wheel, by its name."""
 
 
 def read(path: Path) -> Package:
-    """A wheel, or a folder of wheels. Raises OSError, ValueError and the errors of zipfile."""
+    """Describe a wheel or a folder of them. Raises OSError, ValueError and zipfile's errors."""
     found = sorted(path.glob("*.whl")) if path.is_dir() else [path]
     if sum(one.stat().st_size for one in found) > MOST_BYTES:
         raise ValueError(f"it is larger than {MOST_BYTES >> 20} MiB")
     own = [one.name for one in found if re.fullmatch(r"holdfast-[\w.+]+-[\w.-]+\.whl", one.name)]
     if len(own) != 1:
         raise ValueError(f"it has {len(own)} wheels of Holdfast, not one")
-    wheels = {one.name: one.read_bytes() for one in found}
-    with zipfile.ZipFile(io.BytesIO(wheels[own[0]])) as wheel:
+    folder = found[0].parent.absolute()
+    with zipfile.ZipFile(folder / own[0]) as wheel:
         pinned = [one for one in wheel.namelist() if one.endswith("share/holdfast/constraints.txt")]
         constraints = wheel.read(pinned[0]).decode() if pinned else ""
     # Two builds may bear one version number.
-    content = hashlib.sha256(b"".join(wheels.values())).hexdigest()[:12]
+    build, digests = hashlib.sha256(), {}
+    for file in found:
+        build.update(content := file.read_bytes())
+        digests[file.name] = hashlib.sha256(content).hexdigest()
     return Package(
-        release=f"{own[0].split('-')[1]}-{content}",
+        release=f"{own[0].split('-')[1]}-{build.hexdigest()[:12]}",
         wheel=own[0],
         constraints=constraints,
-        wheels={name: base64.b64encode(raw).decode() for name, raw in wheels.items()},
+        folder=str(folder),
+        wheels=digests,
     )
+
+
+def files(package: Package) -> list[Path]:
+    """Return the paths of the wheels, on the machine where the package was read."""
+    return [Path(package["folder"], name) for name in package["wheels"]]
 
 
 def pythons(names: Iterable[str]) -> list[str]:
