@@ -173,6 +173,7 @@ async def _exchange(
     assert stdin is not None
     assert stdout is not None
     assert stderr is not None
+    stdin.transport.set_write_buffer_limits(0)  # nothing stays behind if the request breaks off
 
     async def write() -> None:
         # A step that has failed, or has nothing to do, does not read the rest.
@@ -180,6 +181,8 @@ async def _exchange(
             for piece in request:
                 stdin.write(piece)
                 await stdin.drain()
+        with contextlib.suppress(ConnectionError):  # Python 3.11 logs an error that nobody takes
+            await stdin.wait_closed()
 
     output, complaint, _ = await asyncio.gather(stdout.read(), stderr.read(), write())
     await ssh.wait()
