@@ -1,13 +1,19 @@
 """Run inside a user-mode Linux whose kernel has nbd: the queue of a volume's device."""
 
 import asyncio
+import fcntl
+import os
+import signal
+import socket
+import struct
 import subprocess
 import sys
+import termios
 from pathlib import Path
 from unittest import mock
 
 from holdfast.kinds.filesystem import tuning
-from holdfast.kinds.volume.attaching import attach, device, file
+from holdfast.kinds.volume.attaching import attach, device, file, send_buffer
 from holdfast.kinds.volume.attaching.attachments import AttachmentStore
 from holdfast.local.stopping import end
 from holdfast.recovery.shell import schedulers
@@ -23,6 +29,12 @@ while not select.select([0], [], [], 0)[0]:
     os.pwrite(fd, data, 0)
     os.fsync(fd)
 """
+DIRECT_WRITER = """
+import mmap, os, sys
+data = mmap.mmap(-1, int(sys.argv[2]))
+data.write(os.urandom(len(data)))
+os.write(os.open(sys.argv[1], os.O_WRONLY | os.O_DIRECT), data)
+"""
 
 
 def setting(disk, name):
@@ -31,6 +43,10 @@ def setting(disk, name):
 
 def scheduler(disk):
     return setting(disk, "scheduler").read_text().partition("[")[2].partition("]")[0]
+
+
+def limits(disk):
+    return tuple(int(setting(disk, name).read_text()) for name in ("nr_requests", "max_sectors_kb"))
 
 
 def attached(store, path):
@@ -47,9 +63,49 @@ def a_new_device_has_its_size_and_no_scheduler(path):
         assert scheduler(done.path) == "none"
         tuning.apply(done.path)
         assert scheduler(done.path) == "none"
-        assert int(setting(done.path, "nr_requests").read_text()) == tuning.QUEUE[0]
+        assert limits(done.path) == send_buffer.QUEUE
         tuning.reset(done.path)
         attach.detach(store, done)
+        assert limits(done.path) == (128, 1280)
+
+
+def send_while_the_data_path_stands_still(disk, path):
+    """Fill the queue, and return whether all its requests are sent without a wait."""
+    size = send_buffer.QUEUE[0] * send_buffer.QUEUE[1] << 10
+    os.close(os.open(disk, os.O_RDONLY))  # the first open looks for partitions
+    os.kill(path.pid, signal.SIGSTOP)
+    try:
+        writer = subprocess.Popen([sys.executable, "-c", DIRECT_WRITER, disk, str(size)])
+        with send_buffer._socket_of(device.BLOCKS / Path(disk).name) as connection:
+            room = connection.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF)
+
+            def used():
+                return struct.unpack("i", fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)))[0]
+
+            def waits():
+                state = Path(f"/proc/{writer.pid}/stat").read_text().split()[2]
+                return used() >= min(size, room) and state in "SD"
+
+            wait_for(waits, "the writer waits", 60)
+            sent = used() < room
+    finally:
+        os.kill(path.pid, signal.SIGCONT)
+    assert writer.wait(60) == 0
+    return sent
+
+
+def no_send_waits_unless_the_buffer_is_left_as_it_is(path):
+    store = AttachmentStore()
+    done = attached(store, path)
+    assert send_while_the_data_path_stands_still(done.path, path)
+    attach.detach(store, done)
+    with mock.patch.object(send_buffer, "enlarge"):  # as an earlier version attached it
+        done = attached(store, path)
+    assert not send_while_the_data_path_stands_still(done.path, path)
+    folder = device.BLOCKS / Path(done.path).name
+    asyncio.run(keep_off_until(lambda: not send_buffer.too_small(folder)))
+    assert send_while_the_data_path_stands_still(done.path, path)
+    attach.detach(store, done)
 
 
 async def keep_off_until(condition, sockets=()):
@@ -66,12 +122,11 @@ def recovery_repairs_a_mounted_device(path):
     run("mount", done.path, point)
     writer = subprocess.Popen([sys.executable, "-c", WRITER, point / "data"], stdin=subprocess.PIPE)
     setting(done.path, "scheduler").write_text("mq-deadline")
-    tuning.apply(done.path)
+    setting(done.path, "max_sectors_kb").write_text("256")
     wait_for((point / "data").exists, "the writer writes", 60)
 
     def repaired():
-        depth = setting(done.path, "nr_requests")
-        return scheduler(done.path) == "none" and int(depth.read_text()) == tuning.QUEUE[0]
+        return scheduler(done.path) == "none" and limits(done.path) == send_buffer.QUEUE
 
     asyncio.run(keep_off_until(repaired))
     writer.communicate()
@@ -131,6 +186,7 @@ def main():
     Path("/run/v").mkdir()
     with running(DataPath(Path("/run/v"), size=64 * MIB)) as path:
         a_new_device_has_its_size_and_no_scheduler(path)
+        no_send_waits_unless_the_buffer_is_left_as_it_is(path)
         recovery_repairs_a_mounted_device(path)
         recovery_tells_its_devices_from_those_of_others(path)
         a_large_host_keeps_a_useful_share_of_dirty_pages()

@@ -46,4 +46,7 @@ def upgrade(cluster, deb):
         cluster.type(command("upgrading.md", "holdfast upgrade --state"))
     assert cluster.database_started() == started
     assert "[none]" in cluster.owner.run(scheduler)
+    log = cluster.owner.run("journalctl --unit holdfast@recovery --grep /dev/nbd")
+    assert "That is corrected" in log
+    assert "cannot be corrected" not in log
     cluster.healthy()

@@ -6,8 +6,11 @@ A kernel may lack a setting, and a container may have /sys read-only. The volume
 import contextlib
 from pathlib import Path
 
+from holdfast.kinds.volume.attaching import scheduler
+
 QUEUE = 32, 256
-"""Requests, and KiB of each. A commit waits behind them, and by default they may hold 160 MiB."""
+"""Requests of a loop device, and KiB of each. A commit waits behind them, and by default they may
+hold 160 MiB. An nbd device has a shorter queue from the moment it is attached."""
 MOST_DIRTY = 256 << 20
 """Bytes of the file system's page cache that an unmount or a `sync` has to write. Linux 6.2."""
 LEAST_SHARE = 5
@@ -16,14 +19,13 @@ applies it to each control group's own limit too. A smaller one slows a service 
 MOST_SHARE = 20
 """The largest such share. The data path needs memory to write a page, so the backlog must be gone
 before a growing program has taken the rest."""
-_USUAL_QUEUE = 128, 1280
 _BLOCKS = Path("/sys/block")
 
 
 def apply(device: str) -> None:
     """Limit the queue and the dirty pages of a device that was just attached."""
     folder = _BLOCKS / Path(device).name
-    _limit_requests(folder, *QUEUE)
+    _limit_requests(folder.name, *QUEUE)
     with contextlib.suppress(OSError):
         (folder / "bdi/strict_limit").write_text("1")
         with contextlib.suppress(OSError):  # refused if the host's own limit is lower
@@ -37,14 +39,12 @@ def apply(device: str) -> None:
 def reset(device: str) -> None:
     """Before the device is detached: its next user would inherit the settings."""
     folder = _BLOCKS / Path(device).name
-    _limit_requests(folder, *_USUAL_QUEUE)
+    _limit_requests(folder.name, *scheduler.USUAL_QUEUE)
     with contextlib.suppress(OSError):
         for name, value in (("strict_limit", "0"), ("min_ratio", "0"), ("max_ratio", "100")):
             (folder / "bdi" / name).write_text(value)
 
 
-def _limit_requests(folder: Path, number: int, kib: int) -> None:
-    with contextlib.suppress(OSError):
-        most = int((folder / "queue/max_hw_sectors_kb").read_text())
-        (folder / "queue/max_sectors_kb").write_text(str(min(kib, most)))
-        (folder / "queue/nr_requests").write_text(str(number))
+def _limit_requests(name: str, number: int, kib: int) -> None:
+    if not name.startswith("nbd"):
+        scheduler.limit_requests(name, number, kib)

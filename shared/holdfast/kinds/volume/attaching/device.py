@@ -79,7 +79,7 @@ def alive(attachment: Attachment) -> bool:
 
 
 def attach(attachment: Attachment, socket: str) -> Attachment:
-    """Connect the device, without an I/O scheduler. Raises AttachError."""
+    """Connect the device, and set up its queue. Raises AttachError."""
     path = Path(attachment.path)
     # Without netlink nbd-client stays, and fails the requests in flight when the connection ends.
     # The kernel alone lets them wait for ever, and whoever made them cannot be killed.
@@ -87,12 +87,12 @@ def attach(attachment: Attachment, socket: str) -> Attachment:
     _run(command, path)
     # The kernel names the client before it sets the size, and a device without one looks blank.
     _wait(lambda: taken(path) and _sectors(path.name) > 0, path, "connected")
-    scheduler.remove(path.name)
+    scheduler.set_up(path.name)
     return replace(attachment, pid=_client(path.name))
 
 
 def detach(attachment: Attachment) -> None:
-    """Raises AttachError: it is in use, and stays as it is."""
+    """Disconnect the device. Raises AttachError if it is in use, and then changes nothing."""
     path = Path(attachment.path)
     client = _client(path.name)
     if not client or client != attachment.pid:
@@ -112,6 +112,8 @@ def detach(attachment: Attachment) -> None:
         if held >= 0:
             os.close(held)
     _wait(lambda: not alive(attachment), path, "disconnected")
+    if not taken(path):  # its next user would inherit the short queue
+        scheduler.limit_requests(path.name, *scheduler.USUAL_QUEUE)
 
 
 def _wait(done: Callable[[], bool], path: Path, what: str) -> None:

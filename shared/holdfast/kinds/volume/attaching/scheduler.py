@@ -1,8 +1,9 @@
-"""Keeps I/O schedulers off the nbd devices of volumes.
+"""Sets up the queues of the volumes' nbd devices so that signals to writers do no harm.
 
 The process that writes to such a device also sends the request, so a signal can interrupt it
 halfway. The kernel sends the rest later. With a scheduler, the request has another tag by then, its
 reply fits no request, and Linux 6.6 to 6.13 disconnect the device. Without one, it keeps its tag.
+A short queue and a large socket buffer then prevent the interruption itself (`send_buffer.py`).
 """
 
 import contextlib
@@ -10,14 +11,20 @@ import os
 from collections.abc import Collection
 from pathlib import Path
 
+from holdfast.kinds.volume.attaching import send_buffer
 from holdfast.kinds.volume.attaching.attachments import served_paths
 from holdfast.local import programs
 
 BLOCKS = Path("/sys/block")
 WITHIN = 10.0
 """Seconds for a change of the queue, which waits for the requests in flight."""
-_MOST_REQUESTS = 128
-"""The driver has that many tags."""
+USUAL_QUEUE = 128, 1280
+"""The kernel's own number of requests, and KiB of each."""
+_SETTINGS = {
+    "scheduler": "none",  # first, because it resets the number of requests
+    "nr_requests": str(send_buffer.QUEUE[0]),
+    "max_sectors_kb": str(send_buffer.QUEUE[1]),
+}
 
 
 def settable(name: str) -> bool:
@@ -25,43 +32,55 @@ def settable(name: str) -> bool:
     return os.access(BLOCKS / name / "queue/scheduler", os.W_OK)
 
 
-def remove(name: str) -> None:
-    """Take the scheduler off a device that nobody uses yet. Recovery reports it if this fails."""
+def set_up(name: str) -> None:
+    """Set up a device that nobody uses yet. Recovery reports it if this fails."""
     with contextlib.suppress(OSError):
-        (BLOCKS / name / "queue/scheduler").write_text("none")
+        for setting, value in _SETTINGS.items():
+            (BLOCKS / name / "queue" / setting).write_text(value)
+        send_buffer.enlarge(BLOCKS / name)
 
 
-async def remove_in_use(name: str) -> str:
-    """Take the scheduler off a device in use, and keep its queue's depth. Returns what went wrong.
+async def set_up_in_use(name: str) -> str:
+    """Set up a device that is in use, and return what went wrong.
 
     A child process writes, because the kernel holds it for as long as the volume stalls.
     """
-    queue = BLOCKS / name / "queue"
-    try:
-        depth = min(int((queue / "nr_requests").read_text()), _MOST_REQUESTS)
-    except OSError as error:
-        return str(error)
-    for setting, value in (("scheduler", "none"), ("nr_requests", str(depth))):
-        ended = await programs.run(["tee", str(queue / setting)], WITHIN, given=value.encode())
+    for setting, value in _SETTINGS.items():
+        file = BLOCKS / name / "queue" / setting
+        ended = await programs.run(["tee", str(file)], WITHIN, given=value.encode())
         if not ended.ok:
             return ended.reason
+    try:
+        if send_buffer.too_small(BLOCKS / name):
+            send_buffer.enlarge(BLOCKS / name)
+    except OSError as error:
+        return f"the buffer of its socket cannot be enlarged: {error}"
     return ""
 
 
-def scheduled_devices(sockets: Collection[str]) -> list[str]:
-    """The names of Holdfast's connected nbd devices that have a scheduler.
+def limit_requests(name: str, number: int, kib: int) -> None:
+    """Set the number and the size of the requests of any block device, as far as it allows."""
+    queue = BLOCKS / name / "queue"
+    with contextlib.suppress(OSError):
+        most = int((queue / "max_hw_sectors_kb").read_text())
+        (queue / "max_sectors_kb").write_text(str(min(kib, most)))
+        (queue / "nr_requests").write_text(str(number))
+
+
+def exposed_devices(sockets: Collection[str]) -> list[str]:
+    """Return the names of Holdfast's connected nbd devices that are not set up.
 
     `sockets` are those of this node's volumes. They identify the devices of `volume attach --at`,
     whose notes may be anywhere.
     """
-    # The folder `iosched` exists only with a scheduler, and unlike the setting it takes no lock.
     connected = [pid.parent for pid in BLOCKS.glob("nbd*/pid")]
-    found = [device for device in connected if (device / "queue/iosched").is_dir()]
-    noted = served_paths() if found else set()
+    noted = served_paths() if connected else set()
+    # The folder `iosched` exists only with a scheduler, and unlike the settings it takes no lock.
     return sorted(
         device.name
-        for device in found
+        for device in connected
         if f"/dev/{device.name}" in noted or _connected_to(device, sockets)
+        if (device / "queue/iosched").is_dir() or send_buffer.too_small(device)
     )
 
 
