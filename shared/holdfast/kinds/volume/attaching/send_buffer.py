@@ -6,20 +6,19 @@ a host with one processor, that can starve all programs until the host has lost 
 """
 
 import contextlib
-import ctypes
 import os
 import socket
 from collections.abc import Iterator
 from pathlib import Path
+
+from holdfast.local import pidfds
 
 QUEUE = 32, 64
 """Requests in flight, and KiB of each. The kernel cannot free memory while it sends, so together
 they must fit into its reserve, which is about 4 MiB on a host with 1 GiB."""
 BYTES = 2 * QUEUE[0] * QUEUE[1] << 10
 """The size of the buffer, which includes the kernel's own data about each page."""
-_PIDFD_GETFD = 438  # on every architecture, since Linux 5.6
 _SO_SNDBUFFORCE = 32
-_LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def enlarge(device: Path) -> None:
@@ -43,14 +42,12 @@ def too_small(device: Path) -> bool:
 def _socket_of(device: Path) -> Iterator[socket.socket]:
     """Borrow the socket from nbd-client, which has no option for its buffer. Raises OSError."""
     pid = int((device / "pid").read_text())
-    with open(os.pidfd_open(pid), "rb", buffering=0) as client:
+    with open(pidfds.of(pid), "rb", buffering=0) as client:
         opened = {os.readlink(link): int(link.name) for link in Path(f"/proc/{pid}/fd").iterdir()}
         numbers = [number for target, number in opened.items() if target.startswith("socket:")]
         # In a container, the kernel's number of the client may be that of another process.
         if f"/dev/{device.name}" not in opened or len(numbers) != 1:
             raise ProcessLookupError(f"process {pid} is not the nbd-client of {device.name}")
-        arguments = map(ctypes.c_long, (_PIDFD_GETFD, client.fileno(), numbers[0], 0))
-        if (descriptor := _LIBC.syscall(*arguments)) < 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        descriptor = pidfds.descriptor(client.fileno(), numbers[0])
     with socket.socket(fileno=descriptor) as connection:
         yield connection
