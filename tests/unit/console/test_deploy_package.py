@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import shlex
 import sys
 import tracemalloc
 import zipfile
@@ -158,7 +159,7 @@ print(json.dumps({"result": digests}))
 
 
 def fake_ssh(folder, monkeypatch, program):
-    (folder / "ssh").write_text(f"#!{sys.executable}\n{program}")
+    (folder / "ssh").write_text(f"#!/bin/sh\nexec {shlex.join([sys.executable, '-c', program])}\n")
     (folder / "ssh").chmod(0o755)
     monkeypatch.setenv("PATH", str(folder))
 
