@@ -104,6 +104,9 @@ async def test_a_dropped_table_comes_back_from_restic(folder):
         await ask("create table customers as select generate_series(1, 1000) id")
         await cluster.kill_host(standby)
         await ask("checkpoint")
+        # Until the cluster has noticed the loss, the script leaves the backup to the standby.
+        where = f"holdfast volume export {GROUP} --where"
+        await page.run(f"until [[ $({where}) == {owner} ]]; do sleep 0.2; done")
         await page.run(CUT_SHORT, f"{page.script} && exit 1; true")
         await cluster.seen("export_failed", node=owner)
         assert sum("complete" not in tags for tags in await page.backups()) == 1
