@@ -33,7 +33,7 @@ class Mark(Bounded, frozen=True, kw_only=True):
     network: bool = False
     """Of the cluster's maintenance: the network may be away, and leases last until its end."""
     hosts: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
-    """Of work at the main site: the distant hosts, whose leases alone last."""
+    """The distant hosts, whose leases alone last during work at the main site."""
     id: EventId
     """The operator's request, or the refusal or signal, that it follows from."""
     incident: EventId

@@ -83,7 +83,7 @@ class AcceptedLoss(Bounded, frozen=True, kw_only=True):
     at: Annotated[str, Meta(max_length=40)] = ""
     """Wall time (RFC 3339) of its node, which alone may go by it: it holds `LOSS_VALID_FOR`."""
     clocks: Clocks | msgspec.UnsetType = msgspec.UNSET
-    """That node's clocks at the same moment. An earlier version leaves it out."""
+    """The node's clocks at the time `at`. An earlier version leaves them out."""
 
 
 class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):

@@ -97,7 +97,7 @@ def term_of(content: bytes) -> Term | None:
 
 
 def term_in(file: str) -> Term | None:
-    """As `term_of`, for a regular file. None if it cannot be read. May wait for a disk."""
+    """Return the certificate's term in a regular file, or None. This may wait for a disk."""
     with contextlib.suppress(OSError), open(file, "rb") as opened:
         return term_of(opened.read(MOST_BYTES))
     return None

@@ -34,7 +34,7 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
     names: list[str] = []
     """The host names for which an authority has signed it; none if it is self-signed."""
     of_the_host: bool = False
-    """It is made out to the node alone, so each node has its own."""
+    """The certificate is made out to the node alone, so each node has its own."""
 
 
 class Served(msgspec.Struct, frozen=True, kw_only=True):

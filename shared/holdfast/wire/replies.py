@@ -122,7 +122,7 @@ class MarkStatus(Bounded, frozen=True, kw_only=True):
     network: bool = False
     """The network is worked on: leases last until it is over."""
     hosts: list[NodeName] = []
-    """Of work at the main site: the distant hosts, whose leases alone last."""
+    """The distant hosts, whose leases alone last during work at the main site."""
     command: Command = ""
 
 

@@ -81,7 +81,7 @@ class Proposed:
     staying: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     jobs: list[str] = field(default_factory=list)
-    """Those of the warnings that are about timers and cron jobs."""
+    """The warnings that are about timers and cron jobs."""
 
 
 async def propose(

@@ -49,7 +49,7 @@ class _Pause:
     held: bool = False
     """A stop has held, so people have been told, and hear of the end when the checks pass."""
     over: bool = False
-    """It has run out. The resource gets no other pause before its checks have passed."""
+    """The pause has run out. The resource gets no other one before its checks have passed."""
 
     @property
     def excused(self) -> Collection[str]:
