@@ -45,6 +45,7 @@ def upgrade(cluster, deb):
         cluster.install_package(deb)
         cluster.type(command("upgrading.md", "holdfast upgrade --state"))
     assert cluster.database_started() == started
+    assert "Installation of Holdfast" in cluster.standby.run("journalctl _PID=1 --grep [.]scope")
     assert "[none]" in cluster.owner.run(scheduler)
     log = cluster.owner.run("journalctl --unit holdfast@recovery --grep /dev/nbd")
     assert "That is corrected" in log

@@ -11,7 +11,7 @@ import pwd
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
@@ -90,10 +90,13 @@ def run(
     codes: tuple[int, ...] = (0,),
     folder: Path = Path("/"),
     text: str = "",
+    launcher: Sequence[str] = (),
 ) -> str:
+    """Run a program, through `launcher` if there is one, and return its output. Raises Failed."""
+    command = (*launcher, *argv)
     try:
         done = subprocess.run(
-            argv, input=text, capture_output=True, errors="replace", timeout=within, cwd=folder
+            command, input=text, capture_output=True, errors="replace", timeout=within, cwd=folder
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failed(str(error), cure) from error

@@ -30,6 +30,10 @@ KEPT_WHEELS = "wheels"
 """In a host's environment, so that a survivor can install new machines."""
 _EXTRAS = {"web": "starlette", "snmp": "pysnmp", "apprise": "apprise"}
 """Each with a package by which a folder of wheels shows that it was built with that extra."""
+_SCOPE = (
+    *("systemd-run", "--scope", "--quiet", "--collect", "--no-ask-password"),
+    *("--description=Installation of Holdfast", "--property=CPUWeight=10"),
+)
 
 
 def require_python(wheels: list[str]) -> str:
@@ -55,7 +59,8 @@ def install(package: Package, release: str, host: bool, *, sent: bool = False) -
     if (environment / "complete").exists() and holdfast_starts(environment):
         return
     _require_room()
-    run("nice", require_python(list(package["wheels"])), "-m", "venv", "--clear", environment)
+    python, launcher = require_python(list(package["wheels"])), _low_priority()
+    run(python, "-m", "venv", "--clear", environment, within=INSTALL_WITHIN, launcher=launcher)
     names = {wheel.partition("-")[0] for wheel in package["wheels"]}
     extras = [extra for extra, sign in _EXTRAS.items() if sign in names or len(names) == 1]
     wanted = ",".join([*extras, "host"] if host else extras)
@@ -67,12 +72,13 @@ def install(package: Package, release: str, host: bool, *, sent: bool = False) -
             Path(room, name).write_bytes(content)
         Path(room, "constraints.txt").write_text(package["constraints"])
         run(
-            *("nice", environment / "bin/pip", "install", "--quiet", "--no-cache-dir"),
+            *(environment / "bin/pip", "install", "--quiet", "--no-cache-dir"),
             *(("--no-index", "--find-links", room) if len(package["wheels"]) > 1 else ()),
             *("--disable-pip-version-check", "--constraint", f"{room}/constraints.txt"),
             f"{room}/{package['wheel']}[{wanted}]".removesuffix("[]"),
             cure="give a folder with all wheels for this machine's Python and processor",
             within=INSTALL_WITHIN,
+            launcher=launcher,
         )
         if host:
             (environment / KEPT_WHEELS).mkdir()
@@ -80,6 +86,18 @@ def install(package: Package, release: str, host: bool, *, sent: bool = False) -
                 Path(room, name).rename(environment / KEPT_WHEELS / name)
     run("sync", "--file-system", environment)
     (environment / "complete").touch()
+
+
+def _low_priority() -> tuple[str, ...]:
+    """Return the words before a command that make it give way to the machine's services.
+
+    `nice` counts only within a control group. A login's group may take as much of the processor
+    as all services together, so the command gets a group of its own where systemd can make one.
+    """
+    with contextlib.suppress(Failed):
+        run("true", launcher=_SCOPE)
+        return (*_SCOPE, "nice")
+    return ("nice",)
 
 
 def _require_room() -> None:
