@@ -23,6 +23,8 @@ from tests.system.whole import firewall
 from tests.system.whole.kernels import kernel
 
 MEMORY_MIB = 2048
+WITNESS_NICENESS = 5
+"""On two cores the witness shares one with a host, and gets a quarter of it when both are busy."""
 _COMMAND_LINE = (
     f"mem={MEMORY_MIB}M root=/dev/ubda ro quiet net.ifnames=0 con=null con0=null,fd:1 "
     # This driver needs a helper outside the machine. Without it, softdog is /dev/watchdog.
@@ -134,6 +136,8 @@ class WholeMachine(DebianSystem):
         # The kernel and its processes take turns, which is twice as fast on one processor.
         processors = sorted(os.sched_getaffinity(0))
         argv = ["taskset", "--cpu-list", str(processors[self.octet % len(processors)])]
+        niceness = WITNESS_NICENESS if self.name == "witness" else 0
+        argv += ["nice", f"--adjustment={niceness}"]
         argv += ["env", f"LD_PRELOAD={_paused_clock()}", f"PAUSED_FOR={self._paused_for}"]
         argv += [kernel(SUITE).program, *_COMMAND_LINE.split()]
         argv += [f"umid={self.name}", f"ubda={self._image}"]
@@ -150,6 +154,9 @@ class WholeMachine(DebianSystem):
                 start_new_session=True,
             )
         self.pid_file.write_text(str(self._process.pid))
+        # Where each session has its own share of the processor, `nice` counts only within it.
+        with contextlib.suppress(FileNotFoundError):
+            Path(f"/proc/{self._process.pid}/autogroup").write_text(str(niceness))
 
 
 def _paused_clock() -> Path:
