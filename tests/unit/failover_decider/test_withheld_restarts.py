@@ -1,9 +1,14 @@
 """A group that is active but fails its checks is one critical incident, whoever leads (I13)."""
 
+from types import SimpleNamespace
+
+from holdfast import clock
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
 from holdfast.failover_decider.inputs.codec import _without_differences
+from holdfast.failover_decider.shell import comparisons
 from holdfast.notifier.core.notifications import notable
 from holdfast.structs import replace
+from holdfast.wire.comparisons import Described
 from holdfast.wire.pulses import Diagnosed
 from tests.unit.failover_decider.test_cures import leader, started, wrong
 
@@ -51,3 +56,26 @@ def test_a_snapshot_lacks_the_field_that_an_earlier_console_would_refuse():
     pulse = leader(world).nodes["alpha"].recovery
     assert pulse.groups[0].withheld
     assert not _without_differences(pulse).groups[0].withheld
+
+
+async def test_comparisons_leave_a_slow_node_its_pause_and_wait_for_a_starved_group(monkeypatch):
+    world = started()
+    reports = world.hosts["alpha"].groups
+    reports["g0"] = replace(reports["g0"], differs=None)
+    world.run(2.0)
+
+    async def slow_request(*_, **__):
+        world.run(comparisons.DESCRIBE_WITHIN)
+        return Described()
+
+    monkeypatch.setattr(clock, "monotonic", lambda: world.now)
+    comparing = comparisons.Comparisons(
+        SimpleNamespace(request=slow_request), lambda: leader(world)
+    )
+    monkeypatch.setattr(comparing, "_boots", lambda group: {"alpha": "a", "beta": "b"})
+    await comparing.compare("g0")
+    assert not comparing._is_due("g0")
+    world.run(comparisons.AGAIN_AFTER + 1)
+    assert comparing._is_due("g0")
+    withhold(world)
+    assert not comparing._is_due("g0")

@@ -73,13 +73,17 @@ class Comparisons:
                 for node, (differs, *_) in found.items()
             }
             await asyncio.gather(*(self._tell(*one) for one in results.items()))
+            self._last[group] = clock.monotonic(), owner  # a slow node gets its whole pause, too
             return dict.fromkeys(boots, Standby(None)) | found
 
     def _is_due(self, group: str) -> bool:
+        """Return whether to compare the group now. A resource that is starved goes first."""
         if not self._state().leading or (owner := self._owner(group)) is None:
             return False
         at, earlier_owner = self._last.get(group, (-math.inf, None))
         reports = [self._state().nodes[node].report(group) for node in self._boots(group)]
+        if any(report is not None and report.withheld for report in reports):
+            return False
         waits = any(one is not None and one.differs is None for one in reports)
         pause = AGAIN_AFTER if waits else COMPARE_EVERY
         return owner != earlier_owner or clock.monotonic() >= at + pause

@@ -67,12 +67,26 @@ def restart_at(
     return min(overdue, _left_to_the_move_until(diagnosis)) if diagnosis.restart else overdue
 
 
+def is_repetition(
+    plan: GroupPlan, state: GroupState, resource: str, received: SignalReceived, now: float
+) -> bool:
+    """Return whether the restart for this failure stays withheld, for the cause already named."""
+    said = state.failing().get(resource)
+    if said is None or not said.about(received.signal):
+        return False
+    diagnosis = diagnose(_evidence(plan, resource, received), report_only=plan.report_only)
+    same_cause = diagnosis is not None and diagnosis.cause.value == said.cause
+    return same_cause and now < restart_at(plan, state, resource, received)
+
+
 def respond(step: Step, resource: str, received: SignalReceived) -> None:
     """Name the cause, and restart if that can help or is overdue.
 
     A withheld restart leaves the signal unhandled, so each repetition is diagnosed anew.
     """
     signal, plan = received.signal, step.plan
+    if is_repetition(plan, step.state, resource, received, step.now):
+        return
     due = restart_at(plan, step.state, resource, received)
     restarts = step.now >= due
     asked = Code.RESTART_ASKED.applies(signal.code, signal.reason)
@@ -86,9 +100,7 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
     if diagnosis is None:
         return
     failing, cause = step.state.failing(), diagnosis.cause.value
-    said = failing.pop(resource, None)
-    if not restarts and said is not None and said.about(signal) and said.cause == cause:
-        return
+    failing.pop(resource, None)
     since = min(_failing_since(step.state, resource, signal), step.now)
     event = diagnosis.event(plan.node, plan.group, resource)
     if restarts and diagnosis.cause.slowness_only:

@@ -68,7 +68,9 @@ class Failures:
             actor = self._actors.get(rest.partition("/")[0])
             if actor is None or self._ignored(actor, signal):
                 continue
-            if kind == "resource" and signal.state is Health.FAILED:
+            failed = kind == "resource" and signal.state is Health.FAILED
+            # Heeding costs a question to systemd and a pulse, which a starved resource pays for.
+            if failed and not actor.is_repetition(signal):
                 self._rt.spawn(self._on_failure(actor, signal), "heed a failure")
 
     async def _on_failure(self, actor: Actor, signal: SignalSummary) -> None:

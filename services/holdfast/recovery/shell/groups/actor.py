@@ -171,6 +171,13 @@ class Actor:
         if not self._inputs.full:
             self._inputs.send(event)
 
+    def is_repetition(self, signal: SignalSummary) -> bool:
+        """Return whether the core has answered this failed signal, and would do nothing more."""
+        name = failed_resource(self.plan, self.state, signal)
+        received = SignalReceived(signal, signals=self.signals)
+        now = clock.monotonic()
+        return name is not None and causes.is_repetition(self.plan, self.state, name, received, now)
+
     async def confirmed(self, signal: SignalSummary) -> SignalReceived | None:
         """The input for a failed signal; None if it restarts nothing, or its check passes again.
 
