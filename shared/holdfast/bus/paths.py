@@ -153,23 +153,36 @@ class Paths:
         reply: type[msgspec.Struct] | UnionType,
         *,
         timeout: float,
+        late_after: float | None = None,
     ) -> Any:
-        """The voter's first answer over any path, in `timeout` seconds. Raises the bus's BusError.
+        """Return the voter's first answer over any path, or raise the bus's BusError.
 
         The voter may hear the request several times, which is the same vote each time. One that
-        the bus does not reach is asked at every server, because it may have left its own.
+        the bus does not reach within `late_after` seconds is next asked at every server, because
+        it may have left its own. Its answer is still awaited, for `timeout` seconds in all.
         """
-        subject = subjects.lease(voter)
+        subject, late = subjects.lease(voter), False
+
+        def unanswered() -> None:
+            nonlocal late
+            if not late:
+                late = True
+                self._unanswered.add(voter)
+                self._bus.doubted.set()
+                if voter in self._spares:
+                    self._spares[voter].needed.set()
 
         async def over_the_bus() -> Any:
+            timer = asyncio.get_running_loop().call_later(late_after or timeout, unanswered)
             try:
                 answer = await self._bus.request(subject, request, reply, timeout=timeout)
             except BusError:
-                self._unanswered.add(voter)
-                if voter in self._spares:
-                    self._spares[voter].needed.set()
+                unanswered()
                 raise
-            self._unanswered.discard(voter)
+            finally:
+                timer.cancel()
+            if not late:
+                self._unanswered.discard(voter)
             return answer
 
         questions = [

@@ -95,6 +95,10 @@ def cluster(installed):
     installed.site.save_journals(installed.site.folder)
 
 
+def test_the_load_of_protect_has_cost_no_lease(cluster):
+    assert not cluster.since(0, "lease_lost")
+
+
 def test_the_volume_is_on_the_kernels_nbd_driver_and_survives_signals(cluster):
     assert cluster.mount()[0].startswith("/dev/nbd")
     cluster.write_under_signals()

@@ -16,6 +16,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.paths import Paths
 from holdfast.lease import HolderState, node_lease
+from holdfast.lease.holder import MAX_ROUNDS_IN_FLIGHT
 from holdfast.lease.quorum import members
 from holdfast.local import ticks
 from holdfast.local.stopping import end
@@ -212,9 +213,14 @@ class LeaseHolder:
             self._poll()
 
     async def _ask(self, voter: str, request: Renew | Claim) -> None:
-        timeout = self._timing.renew_every * ANSWER_WITHIN_ROUNDS
+        """Ask one voter, and count its vote for as long as the holder remembers the round.
+
+        On a slow host every vote can be late. It still extends the lease from when it was asked.
+        """
+        every = self._timing.renew_every
+        timeout, late = every * MAX_ROUNDS_IN_FLIGHT, every * ANSWER_WITHIN_ROUNDS
         try:
-            vote = await self._paths.ask(voter, request, Vote, timeout=timeout)
+            vote = await self._paths.ask(voter, request, Vote, timeout=timeout, late_after=late)
         except BusError as error:
             _log.debug("no vote from %s: %s", voter, error.problem)
             return
