@@ -13,12 +13,12 @@ from holdfast.wire.pulses import Diagnosed
 from tests.unit.failover_decider.test_cures import leader, started, wrong
 
 
-def withhold(world):
+def withhold(world, cause="own_load"):
     """Returns the report that the owner sent before."""
     event, reports = world.mint(), world.hosts["alpha"].groups
     sound, named = (
         reports["g0"],
-        Diagnosed(cause="own_load", signal=event, event=event, incident=event),
+        Diagnosed(cause=cause, signal=event, event=event, incident=event),
     )
     reports["g0"] = replace(sound, reason="app is not restarted", withheld=named)
     world.run(2.0)
@@ -76,6 +76,8 @@ async def test_comparisons_leave_a_slow_node_its_pause_and_wait_for_a_starved_gr
     await comparing.compare("g0")
     assert not comparing._is_due("g0")
     world.run(comparisons.AGAIN_AFTER + 1)
+    assert comparing._is_due("g0")
+    withhold(world, "application")  # as `report_only` does
     assert comparing._is_due("g0")
     withhold(world)
     assert not comparing._is_due("g0")

@@ -11,6 +11,7 @@ from msgspec import UNSET
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.diagnosis import Cause
 from holdfast.failover_decider.core import differences
 from holdfast.failover_decider.core.differences import Standby
 from holdfast.failover_decider.core.placement.placement import alive
@@ -24,6 +25,7 @@ COMPARE_EVERY = 600.0
 POLL_INTERVAL, AGAIN_AFTER = 5.0, 30.0
 DESCRIBE_WITHIN, TELL_WITHIN = 15.0, 3.0
 """Seconds; `holdfast try` waits for both."""
+SLOWNESS = frozenset(cause.value for cause in Cause if cause.slowness_only)
 
 
 class Comparisons:
@@ -82,7 +84,7 @@ class Comparisons:
             return False
         at, earlier_owner = self._last.get(group, (-math.inf, None))
         reports = [self._state().nodes[node].report(group) for node in self._boots(group)]
-        if any(report is not None and report.withheld for report in reports):
+        if SLOWNESS & {report.withheld.cause for report in reports if report and report.withheld}:
             return False
         waits = any(one is not None and one.differs is None for one in reports)
         pause = AGAIN_AFTER if waits else COMPARE_EVERY
