@@ -207,3 +207,12 @@ def test_a_wheel_that_changes_during_a_rollout_is_not_installed(packaged, monkey
     with pytest.raises(Failed, match=f"{STABLE} has changed"):
         releases.install(package, "new", host=True)
     assert not (releases.RELEASES / "new/complete").exists()
+
+
+@pytest.mark.parametrize("systemd_run", ["", "#!/bin/sh\nexit 1\n"], ids=["missing", "refusing"])
+def test_an_installation_that_gets_no_scope_is_still_niced(tmp_path, monkeypatch, systemd_run):
+    if systemd_run:
+        (tmp_path / "systemd-run").write_text(systemd_run)
+        (tmp_path / "systemd-run").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert releases._low_priority() == ("nice",)
