@@ -76,6 +76,7 @@ class Voters:
     def __init__(self, bus: Bus) -> None:
         self._bus = bus
         self.silent: set[str] = set()
+        self.delay = 0.0
         self.states = {
             name: lease.VoterState(
                 name=name,
@@ -105,6 +106,8 @@ class _Voter:
         state = self._voters.states[self._name]
         answer = lease.answer(state, request, clock.monotonic())
         self._voters.states[self._name] = answer.state
+        if self._voters.delay:
+            await asyncio.sleep(self._voters.delay)
         return answer.vote
 
 

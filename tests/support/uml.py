@@ -93,24 +93,27 @@ class Guest:
 
 
 @contextlib.contextmanager
-def booted(folder: Path, commands: Sequence[str]) -> Iterator[Guest]:
+def booted(folder: Path, commands: Sequence[str], processor: int | None = None) -> Iterator[Guest]:
     """A guest that runs `commands` in a shell, at every boot, and then switches itself off.
 
     Its last line is ENDED with the exit code. After a reset it may boot again.
     """
     init = _INIT.format(here=os.getcwd(), commands="\n".join(commands), ended=ENDED)
-    with booted_by(folder, init, "rw", "mem=512M") as guest:
+    with booted_by(folder, init, "rw", "mem=512M", processor=processor) as guest:
         yield guest
 
 
 @contextlib.contextmanager
-def booted_by(folder: Path, text: str, *options: str, says: str = "console") -> Iterator[Guest]:
+def booted_by(
+    folder: Path, text: str, *options: str, says: str = "console", processor: int | None = None
+) -> Iterator[Guest]:
     """A guest whose first process is the shell script `text`; it is heard by the file `says`."""
     init = folder / "init"
     init.write_text(text)
     init.chmod(0o755)
     (folder / says).touch()
-    process = launch(init, folder / "console", *options, f"umid=holdfast-{os.getpid()}")
+    name = f"umid=holdfast-{os.getpid()}"
+    process = launch(init, folder / "console", *options, name, processor=processor)
     guest = Guest(process, folder / says)
     try:
         yield guest

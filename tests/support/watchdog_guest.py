@@ -143,6 +143,19 @@ async def unrenewed(alpha: Host) -> None:
     await tick()
 
 
+async def late_votes(alpha: Host) -> None:
+    """Every vote is too late for the usual time-out. Then the hands die."""
+    await armed_start(alpha, 1, "a")
+    await report(alpha, True)
+    alpha.voters.delay = 1.0
+    await longer_than_it_counts()
+    await longer_than_it_counts()
+    await report(alpha, True)
+    await alpha.end(signal.SIGKILL)
+    say("the fault")
+    await tick()
+
+
 async def killed_late(alpha: Host) -> None:
     """Nobody renews their lease, and they die just before the watchdog acts: it is petted anew.
 
@@ -184,7 +197,7 @@ async def too_long(alpha: Host) -> None:
     told = await report(alpha, False)
     assert "it takes 8 s" in told.problem, told
     words = [line.partition(" ")[2] for line in heard()]
-    assert words[:4] == ["opened", "asked for 6 s", "wrote V", "closed"], words
+    assert words[:5] == ["opened", "asked for 3 s", "asked for 6 s", "wrote V", "closed"], words
 
 
 async def shorter(alpha: Host) -> None:
@@ -211,6 +224,7 @@ SCENES: dict[str, Callable[[Host], Awaitable[None]]] = {
         killed,
         frozen,
         unrenewed,
+        late_votes,
         killed_late,
         nowayout,
         too_long,

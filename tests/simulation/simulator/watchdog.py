@@ -14,18 +14,22 @@ class Timer:
     def __init__(self, world: "World", place: Place) -> None:
         self._world, self._place = world, place
         self.armed = False
-        self._timeout = 0
+        self._timeout = self._usual = self.shorter = 0
         self._round = 0
 
     def open(self, timeout: int, *, idle: bool) -> int:
         """Armed; a device that is open already is petted."""
-        self._timeout = timeout
+        self._timeout = self._usual = timeout
+        self.shorter = timeout // 2
         self.armed = True
         self._count()
         return timeout
 
-    def pet(self) -> None:
-        """Count anew."""
+    def pet(self, *, shorter: bool = False) -> None:
+        """Restart the countdown, with the usual time-out or with the shorter one."""
+        if shorter:
+            self._world.seen["a watchdog gets its shorter time-out"] += 1
+        self._timeout = self.shorter if shorter else self._usual
         self._count()
 
     def released(self) -> None:

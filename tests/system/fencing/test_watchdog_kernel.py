@@ -4,6 +4,7 @@ Whether the guest was reset is seen on its console alone, and so is when; on thi
 """
 
 import contextlib
+import os
 import sys
 import time
 from collections.abc import Iterator
@@ -44,7 +45,8 @@ def guest(folder: Path, scene: str, *modules: str, device: str) -> Iterator[Gues
         "tail -F /run/alpha/recovery.log /run/nats/log 2>/dev/null &",  # a reset takes them along
         f"exec {sys.executable} -m tests.support.watchdog_guest {scene} {device}",
     ]
-    with booted(folder, commands) as made:
+    # The kernel and its processes take turns, which is twice as fast on one processor.
+    with booted(folder, commands, max(os.sched_getaffinity(0))) as made:
         yield made
 
 
@@ -60,8 +62,8 @@ def reset_after(made: Guest) -> float:
 
     That kernel is not always able to boot again, so nothing is asked of the next boot.
     """
-    began, _ = made.seen("guest: the fault", within=WITHIN)
     reset, _ = made.seen(RESET, within=WITHIN)
+    began, _ = made.seen("guest: the fault", within=0)
     time.sleep(SILENT)
     assert made.last(TICK) < reset + LATE
     return reset - began
@@ -94,6 +96,12 @@ def test_a_guest_is_reset_when_its_lease_ends_and_something_does_not_stop(tmp_pa
         after = reset_after(made)
     lease = TIMING.ttl - TIMING.margin
     assert lease - TIMING.renew_every - LATE < after < lease + LATE
+
+
+def test_late_votes_reset_no_guest_and_its_watchdog_still_counts(tmp_path: Path) -> None:
+    with softdog(tmp_path, "late_votes") as made:
+        after = reset_after(made)
+    assert abs(after - TIMEOUT // 2) < LATE
 
 
 def test_hands_that_die_late_in_their_lease_delay_the_reset_by_its_time_at_most(

@@ -37,6 +37,7 @@ class Counter:
         self.broken = False
         self.stoppable = True
         self.longest = 60
+        self.shorter = 3
 
     def open(self, timeout: int, *, idle: bool) -> int:
         self._do(f"open {timeout}")
@@ -44,8 +45,8 @@ class Counter:
             self._can_stop()
         return min(timeout, self.longest)
 
-    def pet(self) -> None:
-        self._do("pet")
+    def pet(self, *, shorter: bool = False) -> None:
+        self._do("short pet" if shorter else "pet")
 
     def close(self) -> None:
         self._can_stop()
@@ -75,6 +76,31 @@ def test_it_is_petted_only_while_the_lease_outlasts_it() -> None:
     report = dog.report()
     assert report is not None
     assert (report.armed, report.timeout) == (True, 6.0)
+
+
+def test_late_votes_feed_it_with_the_shorter_time_out_until_they_are_prompt_again():
+    device = Counter()
+    dog = Watchdog(device, 6)
+    dog.arm(106.3, 100.0, owns=False)
+    for now in range(101, 108):
+        dog.tick(now + 5.3, now, owns=True)
+    assert device.words == ["open 6", *["short pet"] * 3]
+    assert dog.last_pet(112.3) == pytest.approx(109.3 - JUST_BEFORE)
+    assert dog.report().timeout == 6, "the leader still waits for the longest"
+    dog.tick(114.3, 108.0, owns=True)
+    dog.tick(114.3, 109.0, owns=True)
+    assert device.words[4:] == ["pet"]
+
+
+@pytest.mark.parametrize(("shorter", "left"), [(0, 5.3), (3, 2.9)], ids=["none", "too long"])
+def test_a_shorter_time_out_never_outlasts_the_lease(shorter, left):
+    device = Counter()
+    device.shorter = shorter
+    dog = Watchdog(device, 6)
+    dog.arm(106.3, 100.0, owns=False)
+    for now in range(101, 110):
+        dog.tick(now + left, now, owns=True)
+    assert device.words == ["open 6"]
 
 
 def test_it_is_disarmed_when_nothing_runs_and_not_armed_for_nothing() -> None:

@@ -5,6 +5,7 @@ one resets the node before the lease ends, unless a majority renews it. So it is
 
 - armed before the first start, and disarmed only when every group was seen to be stopped;
 - petted only on the ground of an acknowledged renewal: while its time-out ends before the lease;
+- given a shorter time-out while votes are so late that the lease never outlasts the usual one;
 - left armed when this service ends or dies: its successor has to be back in time.
 
 One that turns out not to be stoppable serves for nothing, and would reset an idle node: nothing is
@@ -24,12 +25,17 @@ TRY_AGAIN = 10.0
 """Seconds until a watchdog that could not be armed is tried again."""
 JUST_BEFORE = 0.02
 """Seconds by which a timer may be late."""
+WORTH_SHORTENING = 1.0
+"""Seconds by which the shorter time-out must postpone the reset, before it replaces the usual."""
 NOT_FRESH = "the lease was not renewed recently enough to arm the watchdog"
 _log = logging.getLogger("holdfast.recovery")
 
 
 class Device(Protocol):
     """A watchdog device. All methods raise WatchdogError; `open` and `close` raise Unstoppable."""
+
+    shorter: int
+    """A shorter time-out that the open device is known to keep, in seconds; 0 if it has none."""
 
     def open(self, timeout: int, *, idle: bool) -> int:
         """It counts down at most `timeout` seconds from now, again and again from each `pet`.
@@ -38,8 +44,8 @@ class Device(Protocol):
         """
         ...
 
-    def pet(self) -> None:
-        """Begin to count anew."""
+    def pet(self, *, shorter: bool = False) -> None:
+        """Restart the countdown, with the usual time-out or with the shorter one."""
 
     def close(self) -> None:
         """Stop counting; if that cannot be done, it counts on."""
@@ -61,6 +67,8 @@ class Watchdog:
         self._timeout = timeout
         """What was granted last."""
         self._armed = self._unstoppable = False
+        self._shortened = False
+        self._petted_at = 0.0
         self._unpetted = 0
         """Pets in a row that have failed."""
         self._problem = ""
@@ -92,7 +100,9 @@ class Watchdog:
         self._first_tick = self._first_tick or now
         untried = not self._again_at and now >= self._first_tick + self._longest + TRY_IDLE
         if self._unstoppable or (self._armed and valid_until - now >= self._timeout):
-            self._pet()
+            self._pet(now)
+        elif self._needs_shorter(valid_until, now):
+            self._pet(now, shorter=True)
         elif self._armed or valid_until - now < self._longest:
             return
         elif now >= self._again_at and (owns or untried or self._problem or self._seems_lost()):
@@ -101,11 +111,14 @@ class Watchdog:
                 self.idle()  # it was only tried whether it can be armed
 
     def last_pet(self, valid_until: float) -> float | None:
-        """When to tick at the latest, for the watchdog to act at the end of the lease, no earlier.
+        """Return when to tick, so that the watchdog acts at the end of the lease and no earlier.
 
-        So a node that is cut off has the time to stop everything, and to disarm it.
+        A node that is cut off then has the time to stop everything, and to disarm it.
         """
-        return valid_until - self._timeout - JUST_BEFORE if self._armed else None
+        if self._device is None or not self._armed:
+            return None
+        timeout = self._device.shorter if self._shortened else self._timeout
+        return valid_until - timeout - JUST_BEFORE
 
     def idle(self) -> None:
         """Every group was seen to be stopped: nothing here needs to be ended."""
@@ -116,6 +129,14 @@ class Watchdog:
             self._armed = False
         except WatchdogError as error:
             self._refused(error)
+
+    def _needs_shorter(self, valid_until: float, now: float) -> bool:
+        """Return whether late votes have extended the lease beyond the watchdog's countdown."""
+        assert self._device is not None
+        shorter = self._device.shorter
+        if not self._armed or not 0 < shorter <= valid_until - now:
+            return False
+        return self._shortened or now + shorter > self._petted_at + self._timeout + WORTH_SHORTENING
 
     def _seems_lost(self) -> bool:
         """Return whether the unarmed device is gone, or another program has started it.
@@ -133,6 +154,7 @@ class Watchdog:
             self._refused(error)
             return
         self._armed, self._unpetted, self._problem = True, 0, ""
+        self._petted_at, self._shortened = now, False
         if self._timeout < self._longest:
             _log.warning(
                 "the watchdog takes at most %d of %d s: a shorter stall resets this node",
@@ -144,14 +166,15 @@ class Watchdog:
             self._unstoppable, self._armed = True, False
         self._log_problem(error)
 
-    def _pet(self) -> None:
+    def _pet(self, now: float, *, shorter: bool = False) -> None:
         assert self._device is not None
         try:
-            self._device.pet()
+            self._device.pet(shorter=shorter)
         except WatchdogError as error:
             self._log_problem(error)
             self._unpetted += 1
             return
+        self._petted_at, self._shortened = now, shorter
         if self._unpetted and not self._unstoppable:
             self._unpetted, self._problem = 0, ""
 

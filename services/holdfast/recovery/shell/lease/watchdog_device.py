@@ -5,6 +5,7 @@ simulated one (`holdfast.fence_host.watchdog`) takes the same three commands ove
 kills the processes of a host that is simulated as a session.
 """
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -71,12 +72,13 @@ class KernelWatchdog:
     def __init__(self, path: str) -> None:
         self._path = path
         self._file = -1
+        self._usual = self._in_force = self.shorter = 0
 
     def open(self, timeout: int, *, idle: bool) -> int:
-        """Arm it for at most `timeout` seconds; how many the driver granted. `idle`: nothing runs
-        here, so it may stop counting for a moment, to see that it can.
+        """Arm the watchdog for at most `timeout` seconds, and return how many the driver granted.
 
-        Raises Unstoppable, and else WatchdogError: then it is not armed by us.
+        With `idle` nothing runs here, so it stops counting for a moment, to show that it can.
+        After a WatchdogError other than Unstoppable, this call has not armed it.
         """
         try:
             if not stat.S_ISCHR(os.stat(self._path).st_mode):
@@ -87,7 +89,12 @@ class KernelWatchdog:
         except OSError as error:
             raise WatchdogError(_reason(error), place=self._path, cure=_LOAD) from error
         try:
-            granted = self._set(timeout)
+            # A driver may round a time-out up, and setting one feeds the watchdog. So the shorter
+            # one is tried now, while the lease outlasts whatever comes of it.
+            self.shorter = 0
+            with contextlib.suppress(WatchdogError, OSError):
+                self.shorter = self._set(max(1, timeout // 2))
+            granted = self._usual = self._in_force = self._set(timeout)
             self._take_back_the_magic()
             if idle:
                 self._stop()
@@ -103,9 +110,13 @@ class KernelWatchdog:
             raise WatchdogError(problem, place=self._path, cure=_LOAD) from error
         return granted
 
-    def pet(self) -> None:
-        """Begin to count anew. Raises WatchdogError."""
+    def pet(self, *, shorter: bool = False) -> None:
+        """Restart the countdown, with the usual or the shorter time-out. Raises WatchdogError."""
+        timeout = self.shorter if shorter else self._usual
         try:
+            if timeout != self._in_force:
+                fcntl.ioctl(self._file, SET_TIMEOUT, _INT.pack(timeout))
+                self._in_force = timeout
             fcntl.ioctl(self._file, KEEP_ALIVE, bytes(_INT.size))
         except OSError as error:
             cure = "look at the kernel's log; this node resets itself unless it can be fed again"
@@ -189,6 +200,7 @@ class SocketWatchdog:
         self._path = path
         self._socket: socket.socket | None = None
         self._unanswered = 0
+        self._usual = self._in_force = self.shorter = 0
 
     def open(self, timeout: int, *, idle: bool) -> int:
         """Arm it; it grants what it is asked for. Raises WatchdogError."""
@@ -202,11 +214,17 @@ class SocketWatchdog:
             self._socket.close()
             self._socket = None
             raise self._failed("is not there, or not free") from None
+        self._usual = self._in_force = timeout
+        self.shorter = timeout // 2
         return timeout
 
-    def pet(self) -> None:
-        """Begin to count anew. Raises WatchdogError."""
-        self._send(b"K", ANSWER_WITHIN)
+    def pet(self, *, shorter: bool = False) -> None:
+        """Restart the countdown, with the usual or the shorter time-out. Raises WatchdogError."""
+        timeout = self.shorter if shorter else self._usual
+        command = b"K" if timeout == self._in_force else f"T{timeout}".encode()
+        self._in_force = 0  # unknown without an answer
+        self._send(command, ANSWER_WITHIN)
+        self._in_force = timeout
 
     def close(self) -> None:
         """Disarm it. Raises WatchdogError."""
