@@ -124,7 +124,7 @@ def stopped_volume_stays_behind() -> Any:
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "promotion_ignores_the_in_sync_set": (77,),
     "lost_answer_counts_as_agreed": (896,),
-    "member_dropped_without_the_record": (68,),
+    "member_dropped_without_the_record": (230,),
     "lease_gap_ignored": (3488,),
     "lease_ignored": (14,),
     "told_before_recorded": (5,),

@@ -71,10 +71,10 @@ BUGS: list[Bug] = [
     operators_stop_forgotten,
 ]
 FOUND_AT: dict[str, tuple[int, ...]] = {
-    "maintenance_ignored": (21,),
+    "maintenance_ignored": (9,),
     "maintenance_counts_as_proof": (47,),
     "separation_ignored": (5,),
-    "only_the_owner_counts": (6,),
+    "only_the_owner_counts": (7,),
     "capacity_ignored": (372,),
     "requirement_ignored": (20,),
     "operators_stop_forgotten": (17,),
