@@ -60,6 +60,7 @@ class Invariants:
         self._policies = PolicyInvariants(world)
         self._ballots: dict[str, dict[tuple[str, str], dict[str, float]]] = {}
         """Per lease and holder's boot: which voter promised it last, and at what true time."""
+        self._epochs: dict[str, int] = {}
         self._steps: dict[str, OwnershipRecord] = {}
         self._starts: dict[tuple[str, int], tuple[str | None, str | None]] = {}
         self._started: dict[str, tuple[int, str]] = {}
@@ -134,6 +135,8 @@ class Invariants:
             return  # it starts and stops nothing
         stored = self._steps.get(order.intent)
         if stored is None:
+            if order.action == "stop" and order.epoch < self._epochs.get(order.group, 0):
+                return  # a former owner is stopped on the ground of the later epoch's record
             raise Violation(
                 "I9", f"{order.action} of {order.group} was ordered before it was stored"
             )
@@ -208,6 +211,7 @@ class Invariants:
             moved = False  # whatever boot it runs by now: it is emptied, and nothing is given to it
         if new.owner is not None and moved and new.epoch <= (old.epoch if old else 0):
             raise Violation("I2", f"{new.group} changes its owner within epoch {new.epoch}")
+        self._epochs[new.group] = new.epoch
         if old is not None:
             self._policy(self._policies.on_stored, old, new)
         if new.intent is not None and not (new.intent.live and new.phase == Phase.FENCING):
