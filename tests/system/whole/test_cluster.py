@@ -97,6 +97,9 @@ def cluster(installed):
 
 def test_the_load_of_protect_has_cost_no_lease(cluster):
     assert not cluster.since(0, "lease_lost")
+    threads = "ps -L -o ni= -p $(systemctl show --value -p MainPID holdfast@recovery)"
+    loop, *others = cluster.type(threads).split()
+    assert (loop, set(others)) == ("-10", {"0"})
 
 
 def test_the_volume_is_on_the_kernels_nbd_driver_and_survives_signals(cluster):
