@@ -175,7 +175,8 @@ def test_a_snapshot_brings_a_dropped_table_back(cluster):
 @pytest.mark.parametrize("program", LOADS)
 def test_the_volume_bears_what_the_plain_disk_bears(cluster, program):
     def run_in(folder):
-        script = f"mkdir {folder}/load; cd {folder}/load; {LOADS[program]}; rm -r {folder}/load"
+        load = f"systemd-run --scope --quiet {LOADS[program]}"  # README.md says why
+        script = f"mkdir {folder}/load; cd {folder}/load; {load}; rm -r {folder}/load"
         cluster.type(script, cluster.owner)
 
     with cluster.undisturbed(f"{program} on the plain disk"):
