@@ -67,11 +67,12 @@ class Leaving:
             await self._send_final_pulses()
 
     async def explains_a_failure(self) -> bool:
-        """Whether what failed here was ended with the machine: a shutdown ends much at once."""
+        """Return whether the machine shuts down, which ends many resources at once."""
+        # Read before the lock, so that all who wait for a slow systemd share its next answer.
+        failed_at = clock.monotonic()
         async with self._polling:
-            now = clock.monotonic()
-            if not self.reason and now - self._polled_at >= SHUTDOWN_POLL_INTERVAL:
-                self._polled_at = now
+            if not self.reason and failed_at - self._polled_at >= SHUTDOWN_POLL_INTERVAL:
+                self._polled_at = clock.monotonic()
                 if await shutdown.under_way() and not self.reason:
                     self.reason = SHUTTING_DOWN
                     self._rt.spawn(self._leave_and_poll(), "leaving")
