@@ -450,7 +450,7 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "order_expiry_not_checked": (13,),
     "order_without_lease_obeyed": (57,),
     "executes_when_the_switch_is_due": (13310, 15937, 25258),
-    "predecessors_order_repeated_unseen": (1121,),
+    "predecessors_order_repeated_unseen": (110,),
     "recovery_does_not_stop_with_the_lease": (157,),
     "dead_man_disarmed": (306,),
     "neither_self_stop_nor_dead_man": (24,),

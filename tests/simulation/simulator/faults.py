@@ -30,6 +30,8 @@ FIRST, LAST = 5.0, 55.0
 """True seconds between which faults begin."""
 SWITCHED_ON_AFTER = 4.0
 """What an operator takes at least; and no machine boots faster than its silence is noticed."""
+WATCHES_LAG = (1.0, 6.0)
+"""True seconds between which a lag of the watches lasts."""
 BIRTH_SEED = 2_000_000_011
 """Drawn apart, so that what else a seed draws does not depend on how its cluster first started."""
 
@@ -323,7 +325,7 @@ class Faults:
 
     def _watch_lags(self) -> None:
         self._say("store", "its watches lag")
-        self._world.store.lags_until = self._world.engine.now + self._chance.uniform(1.0, 6.0)
+        self._world.store.lags_until = self._world.engine.now + self._chance.uniform(*WATCHES_LAG)
 
     # --- services -------------------------------------------------------------------------
 
