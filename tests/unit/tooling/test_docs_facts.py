@@ -172,10 +172,10 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
 
 def test_the_idle_cost_in_the_readme_is_that_of_the_benchmark() -> None:
     readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
-    assert re.search("about four times the processor time.*about as much memory", readme)
+    assert re.search("about four times the processor time.*about a tenth more memory", readme)
     processor, _, memory = re.findall(r"\| \*\*(\d+\.\d+)\*\* \|", _text("benchmarks/idle.md"))
     assert round(float(processor)) == 4
-    assert 0.9 <= float(memory) <= 1.1
+    assert round(float(memory), 1) == 1.1
 
 
 def test_each_version_begins_with_what_an_operator_must_do() -> None:
