@@ -53,9 +53,11 @@ class Page:
     def __init__(self, cluster, url):
         self._cluster, self.root = cluster, cluster.folder / "page"
         text = "\0".join(blocks(DOCS / "backup.md", "sh"))
-        for path in (*FOLDERS, "/etc/holdfast-backup"):
+        paths = (*FOLDERS, "/etc/holdfast-backup")
+        for path in paths:
             (self.root / path[1:]).mkdir(parents=True)
-            text = text.replace(path, f"{self.root}{path}")
+        # One pass, because the test's own folder may lie below /var/tmp.
+        text = re.sub("|".join(paths), lambda found: f"{self.root}{found[0]}", text)
         text = text.replace("https://monitoring.example.org", url)
         *self.set_up, self.restore, self.unpack = text.split("\0")
         self.script = f"{self.root}/usr/local/sbin/holdfast-backup {GROUP}"
