@@ -54,6 +54,7 @@ class OwnEngine:
         command = ["dockerd", f"--host=unix://{self.socket}", f"--data-root={self.folder}/data"]
         command += [f"--exec-root={self.run}", f"--pidfile={self.folder}/docker.pid"]
         command += ["--iptables=false", "--ip-masq=false", "--shutdown-timeout=10"]
+        command.append("--ip-forward=false")  # in a container, /proc/sys is read-only
         command += ["--config-file", str(self.folder / "daemon.json")]
         (self.folder / "daemon.json").write_text("{}")
         if Path("/run/systemd/container").exists():  # a machine of the lab

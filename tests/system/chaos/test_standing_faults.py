@@ -67,7 +67,8 @@ async def test_changes_succeed_beside_a_broken_group_and_cure_a_watchdog(tmp_pat
         await cluster.status_where(held, "the broken group is held")
 
         code, said = await apply(text + '[notifications]\nremind_every = "11m"\n')
-        assert (code, "broken" in said) == (0, False), said
+        rollout, _, verdict = said.partition("still wrong:")
+        assert (code, "broken" in rollout, "broken" in verdict) == (0, False, True), said
 
         text = text.replace(MISSING_WATCHDOG, "")
         code, said = await apply(text.replace("[cluster]", f"[cluster]\ngroup_port = {port}"))
