@@ -19,7 +19,7 @@ TAGS = ("kind", "driver")
 """Keys that choose between types, and are told in the titles."""
 _HEAD = """# The cluster file
 
-One TOML file per cluster, the same on every place, of up to 1 MiB. `holdfast config check FILE`
+One TOML 1.0 file per cluster, the same on every place, of up to 1 MiB. `holdfast config check FILE`
 names every problem at once, with its line, its key and its cure; with `--explain` it says what the
 file means. A key that is not on this page is an error. This page is generated from the types:
 change those, then `make generate`.

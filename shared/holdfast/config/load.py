@@ -5,6 +5,7 @@ looked at again: a blank that only a person takes for one then counts as such.
 """
 
 import re
+import sys
 import tomllib
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -16,7 +17,7 @@ from holdfast.config.check import percent_problems, problems, secret_files
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError, Problem
-from holdfast.config.toml_locations import DEEPEST, Locations, locate
+from holdfast.config.toml_locations import BACKSLASH, DEEPEST, Locations, locate
 from holdfast.config.toml_tokens import ordinary
 from holdfast.parsing.text import SAVE_AS, TextError, decoded_loosely
 
@@ -39,10 +40,13 @@ class TomlFile:
     """A file that was read. `tree` is what it says."""
 
     def __init__(self, raw: bytes, place: str) -> None:
-        """Raises NotToml, and TextError for what is no text."""
+        """Parse the bytes as TOML 1.0. Raises NotToml, and TextError if they are not text."""
         self._text, self._saved = decoded_loosely(raw, place)
         self._locations: Locations | None = None
         self.tree = self._tree()
+        # Every place reads this file with its own Python, and only 3.15 and later read TOML 1.1.
+        if sys.version_info >= (3, 15) and (newer := self._where().newer):
+            raise NotToml(newer)
 
     @property
     def notes(self) -> list[str]:
@@ -95,7 +99,7 @@ def _not_utf8(text: str) -> list[Problem]:
 
 
 def _other(error: Exception) -> Problem:
-    """What tomllib says, for what is seldom typed."""
+    """Return tomllib's own message as a problem, for mistakes that are seldom made."""
     text = str(error)
     found = re.search(r" \(at line (\d+), column (\d+)\)$", text)
     if found is None:
@@ -103,8 +107,7 @@ def _other(error: Exception) -> Problem:
     problem, line = text[: found.start()], int(found[1])
     cure = f"correct the TOML at column {found[2]} of that line"
     if problem.startswith(_ESCAPE):
-        problem = r"a \ in text between double quotes begins an escape sequence"
-        cure = r"put the text between single quotes, or write \\ for each of them"
+        problem, cure = BACKSLASH
     return Problem(key="", problem=problem, cure=cure, line=line)
 
 

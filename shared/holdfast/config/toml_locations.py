@@ -18,6 +18,13 @@ _SCALAR = re.compile(
     r"|(?:0|[1-9][0-9_]*)(?:\.[0-9_]+)?(?:[eE][+-]?[0-9_]+)?)"
     r"|[0-9]{4}-[0-9]{2}-[0-9]{2}[-+0-9:.TtZz ]*|[0-9]{2}:[0-9]{2}[0-9:.]*"
 )
+_NEWER_ESCAPE = re.compile(r"(?<!\\)(?:\\\\)*+\\[ex]")
+_NO_SECONDS = re.compile(r"(?:[0-9-]{10}[Tt ])?[0-9]{2}:[0-9]{2}(?!:)")
+BACKSLASH = (
+    r"a \ in text between double quotes begins an escape sequence",
+    r"put the text between single quotes, or write \\ for each of them",
+)
+"""The problem and the cure of an escape sequence that TOML 1.0 does not have."""
 _BOOLEANS = {"yes": "true", "on": "true", "no": "false", "off": "false"}
 
 
@@ -34,12 +41,14 @@ class Locations:
     """What is where. Keys are written as in problems: `groups.shop.resources.web.checks[0].url`.
 
     `wrong` is why tomllib refuses the file, as far as that is certain. `too_much` is what it must
-    not be asked to read: its cost would grow faster than the file.
+    not be asked to read: its cost would grow faster than the file. `newer` is the part of `wrong`
+    that TOML 1.1 allows, and that tomllib therefore accepts from Python 3.15 on.
     """
 
     at: dict[str, Spelled] = field(default_factory=dict)
     wrong: list[Problem] = field(default_factory=list)
     too_much: list[Problem] = field(default_factory=list)
+    newer: list[Problem] = field(default_factory=list)
     around: dict[str, int] = field(default_factory=dict)
     """The first header that names a table, for those that have none of their own."""
 
@@ -131,12 +140,13 @@ class _Reader:
             self._go_on()
 
     def _key(self, begin: Token, end: str) -> list[str] | None:
-        """The parts of a key up to `end`, which is the next token then; None if it is no key."""
+        """Read the parts of a key, and stop at `end`. Return None if they are not a key."""
         names: list[str] = []
         while self.here.kind in (BARE, TEXT):
             token = self.here
             self._check_characters(token)
             if token.kind == TEXT:
+                self._check_escapes(token, "")
                 names.append(token.text[1:-1])
             else:
                 names += [name for name in token.text.split(".") if name]
@@ -177,6 +187,7 @@ class _Reader:
         words = []
         while self.here.kind in (BARE, TEXT):
             words.append(self.here)
+            self._check_escapes(self.here, key)
             self._go_on()
         if not words:
             self._report(token, key, "no value", "write one after the `=`, or remove the key")
@@ -188,7 +199,7 @@ class _Reader:
         return True
 
     def _several(self, key: str, depth: int, end: str) -> bool:
-        """What is between brackets, or between braces."""
+        """Read a list in brackets or a table in braces. Return whether it was understood."""
         begin, index = self.here, 0
         self._go_on()
         while True:
@@ -213,7 +224,7 @@ class _Reader:
                 comma = self.here
                 self._go_on()
                 if end == "}" and self.here.text == end:
-                    self._report(comma, key, "a comma before `}`", "remove it")
+                    self._report_newer(comma, key, "a comma before `}`", "remove it")
             elif self.here.text != end:
                 cure = f"put commas between its parts and `{end}` at its end"
                 self._report(begin, key, f"`{begin.text}` is never closed", cure)
@@ -222,13 +233,20 @@ class _Reader:
     def _on_one_line(self, key: str) -> None:
         if self.here.kind == LINE:
             problem = "a table in braces continues on another line"
-            self._report(self.here, key, problem, f"write it on one line, or below `[{key}]`")
+            cure = f"write it on one line, or below `[{key}]`"
+            self._report_newer(self.here, key, problem, cure)
+
+    def _check_escapes(self, token: Token, key: str) -> None:
+        if token.text.startswith('"') and _NEWER_ESCAPE.search(token.text):
+            self._report_newer(token, key, *BACKSLASH)
 
     def _scalar(self, token: Token, key: str, text: str) -> bool:
         if len(text) > LONGEST_NUMBER and text[:1] in "+-0123456789":
             self._stop(token, f"a number of {len(text)} characters")
         if self._check_characters(token) and not _SCALAR.fullmatch(text):
             self._report(token, key, *_bare(text, key.rpartition(".")[2]))
+        elif _NO_SECONDS.match(text):
+            self._report_newer(token, key, "a time without quotes", "put it between quotes")
         return True
 
     def _check_characters(self, token: Token) -> bool:
@@ -258,6 +276,12 @@ class _Reader:
         if not self.found.wrong or self.found.wrong[-1].line != token.line:
             one = Problem(key=key, problem=problem, cure=cure, line=token.line)
             self.found.wrong.append(one)
+
+    def _report_newer(self, token: Token, key: str, problem: str, cure: str) -> None:
+        """Report syntax that only TOML 1.1 allows."""
+        self._report(token, key, problem, cure)
+        if not self.found.newer or self.found.newer[-1].line != token.line:
+            self.found.newer.append(Problem(key=key, problem=problem, cure=cure, line=token.line))
 
     def _stop(self, token: Token, what: str) -> None:
         cure = "give a cluster file: none needs that"

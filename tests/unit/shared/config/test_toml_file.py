@@ -69,6 +69,17 @@ def test_every_key_is_found_in_its_line(tree: dict[str, dict[str, Any]]) -> None
     if len(lines) == len({*lines, *tree}) - len(tree):  # dots in names can make two keys one
         assert {key: file.line(key) for key in lines} == lines
     assert not locate(text).too_much
+    assert not locate(text).newer
+
+
+@pytest.mark.parametrize(
+    "value",
+    [r'"C:\\exports"', r"'C:\x64'", "22:00:00", "2027-01-07 22:00:00-07:00", "{ a = [\n1,\n] }"],
+)
+def test_what_only_resembles_newer_toml_is_read(value):
+    text = f"key = {value}\n"
+    assert not locate(text).newer
+    assert "key" in TomlFile(text.encode(), "file").tree
 
 
 @given(st.text(alphabet="ab.=[]{},\"'#\n\\ 01“\u00a0", max_size=40))
