@@ -200,6 +200,14 @@ async def test_a_wheel_that_is_deleted_during_a_rollout_is_named(packaged, monke
         await sent(package)
 
 
+def test_an_inactive_python_of_pyenv_is_passed_over(tmp_path, monkeypatch):
+    shim = tmp_path / "python3.99"
+    shim.write_text("#!/bin/sh\necho 'pyenv: python3.99: command not found' >&2; exit 127\n")
+    shim.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert releases.require_python(["isal-1-cp399-cp399-manylinux_x86_64.whl"]) == sys.executable
+
+
 def test_a_wheel_that_changes_during_a_rollout_is_not_installed(packaged, monkeypatch):
     monkeypatch.setattr(releases, "RELEASES", packaged / "releases")
     package = wheels.read(packaged)

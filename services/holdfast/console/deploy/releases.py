@@ -37,12 +37,14 @@ _SCOPE = (
 
 
 def require_python(wheels: list[str]) -> str:
-    """The Python for wheels of these names. Refuses one that cannot make an environment."""
+    """Return the Python for these wheels. Raises Failed if it cannot make an environment."""
     # Of those that the wheels were built for, the system's own comes first. By its full name,
     # since an upgrade of the distribution gives `python3` to another.
     versions = sorted(pythons(wheels) or [this_python()], key=lambda one: one != this_python())
-    found = (shutil.which(f"python{one}") for one in versions)
-    python = next(filter(None, found), sys.executable)
+    found = filter(None, (shutil.which(f"python{one}") for one in versions))
+    # pyenv puts a command for each of its versions on the path, also for those that are not active.
+    working = (path for path in found if run(path, "--version", codes=(0, 127)))
+    python = next(working, sys.executable)
     if not run(python, "-I", "-c", "import venv, ensurepip; print('found')", codes=(0, 1)):
         name = Path(python).resolve().name
         cure = f"run `apt-get install {name}-venv` there, or `dnf install {name}-pip`"
