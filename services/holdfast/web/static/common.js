@@ -1,8 +1,12 @@
 // What all parts of the page use. Text reaches the document only through `html`, which makes text
 // nodes of it; the content security policy forbids every way to make markup of a string.
 
-export const html = htm.bind(preact.h);
-export const { useEffect, useRef, useState } = preactHooks;
+import { useEffect, useRef, useState } from "./vendor/hooks.js";
+import htm from "./vendor/htm.js";
+import { h } from "./vendor/preact.js";
+
+export const html = htm.bind(h);
+export { useEffect, useRef, useState };
 
 // No state is told by its colour alone.
 const SIGNS = { ok: "✓", note: "i", warn: "!", critical: "✕", unknown: "?" };

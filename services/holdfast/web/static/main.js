@@ -7,6 +7,7 @@ import { STALE_AFTER, follow, signIn, signOut, since, state } from "./connection
 import { Incidents } from "./incidents.js";
 import { Layers } from "./layers.js";
 import { Matrix } from "./matrix.js";
+import { render } from "./vendor/preact.js";
 import { Volumes } from "./volumes.js";
 
 // The view as far as it can still be trusted.
@@ -94,4 +95,4 @@ function Page() {
       <${SignIn} problem=${signing.problem} passwords=${site?.passwords} done=${() => setSigning(null)} /><//>`}`;
 }
 
-preact.render(html`<${Page} />`, document.getElementById("page"));
+render(html`<${Page} />`, document.getElementById("page"));
