@@ -1,6 +1,6 @@
 # One image for every service: docker run IMAGE holdfast.<service> [options]
 
-ARG BASE=python:3.11-slim
+ARG BASE=python:3.15-slim
 FROM $BASE AS builder
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ROOT_USER_ACTION=ignore
 # No pip in the environment itself: it is copied whole into the final image, which installs nothing.

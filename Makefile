@@ -1,7 +1,11 @@
 # Everything runs in a virtual environment of its own, with the versions of constraints.txt: what is
-# installed is what was tested. PYTHON may name any Python >= 3.11. The default is the distribution's
-# own, which hosts run too and which is built with optimisations; else the first on the path.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib; print("/usr/bin/python3")' 2>/dev/null || echo python3)
+# installed is what was tested. PYTHON may name any Python >= 3.11. The default is the version in
+# .python-version, or else the distribution's own, or else the first on the path. For Python 3.15,
+# orjson has wheels only from glibc 2.39 on, so an older system needs Rust to compile it.
+USABLE := import ensurepip, platform, shutil, sys, tomllib; \
+	assert sys.version_info < (3, 15) or shutil.which("cargo") or int(platform.libc_ver()[1].split(".")[1]) >= 39
+PYTHON ?= $(shell for python in python$$(cat .python-version) /usr/bin/python3; do \
+	$$python -c '$(USABLE)' 2>/dev/null && echo $$python && exit; done; echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
@@ -17,7 +21,7 @@ help: ## this list; CONTRIBUTING.md names the rarer targets
 
 # The pip of Debian 12 takes twice as long as a recent one. Either would compile on one processor,
 # and not the editable project. Large packages that no service imports are left uncompiled.
-$(STAMP): pyproject.toml constraints.txt
+$(STAMP): pyproject.toml constraints.txt .python-version
 	@$(PYTHON) -c 'import tomllib' 2>/dev/null || { echo "Holdfast needs Python 3.11 or later, and $(PYTHON) is older or missing." \
 		"Run 'apt-get install python3 python3-venv', or 'dnf install python3.11' and then make with PYTHON=python3.11." >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "$(PYTHON) cannot make a virtual environment." \
@@ -177,7 +181,7 @@ image:
 # needs qemu-user-static. The tag is then given back to the image that had it.
 image-arm64:
 	mkdir -p dist
-	docker build --quiet --platform linux/arm64 --build-arg BASE=arm64v8/python:3.11-slim --tag holdfast:$(VERSION)-arm64 \
+	docker build --quiet --platform linux/arm64 --build-arg BASE=arm64v8/python:3.15-slim --tag holdfast:$(VERSION)-arm64 \
 	    --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) .
 	before=$$(docker images --quiet holdfast:$(VERSION)); docker tag holdfast:$(VERSION)-arm64 holdfast:$(VERSION); \
 	docker save --output dist/holdfast-$(VERSION)-image-arm64.tar holdfast:$(VERSION); saved=$$?; \

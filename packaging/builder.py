@@ -31,7 +31,7 @@ from holdfast.console.deploy import packaged, prerequisites, remote
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 SYSTEMS = ("deb12", "deb13", "el9")
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 PROCESSORS = {"x86_64": "amd64", "aarch64": "arm64"}
 """Each with Debian's name for it. Each package has the wheels for all: clusters may mix them."""
 EXTRAS = ("host", "web", "snmp", "apprise")
@@ -41,6 +41,8 @@ UNNAMED = {"pysnmp": "BSD-2-Clause"}
 """Licences that a wheel has as a file, but does not name in its metadata."""
 # RHEL 9 has the oldest glibc, 2.34. The first that fits is taken.
 PLATFORMS = (*(f"manylinux_2_{minor}" for minor in range(34, 4, -1)), "manylinux2014")
+LAST_RESORTS = {"3.15": ("manylinux_2_39",)}
+"""Further platforms for a version of Python. orjson has no older one for 3.15."""
 COMPLETIONS = {
     "bash": "bash-completion/completions/holdfast",
     "fish": "fish/vendor_completions.d/holdfast.fish",
@@ -125,18 +127,20 @@ def build_wheels(folder: Path, *sources: str | Path) -> None:
 
 
 def downloads() -> Path:
-    """A folder of the cache with the wheels of all dependencies, for all targets."""
+    """Return a folder of the cache with the wheels of all dependencies, for all targets."""
     wanted = {target: pins(*target) for target in itertools.product(PYTHONS, PROCESSORS)}
-    folder = CACHE / hashlib.sha256(repr((wanted, PLATFORMS)).encode()).hexdigest()[:12]
+    inputs = repr((wanted, PLATFORMS, LAST_RESORTS)).encode()
+    folder = CACHE / hashlib.sha256(inputs).hexdigest()[:12]
     if not folder.exists():
         CACHE.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=CACHE) as room:
             sources = {one for one in min(wanted.items())[1] if one.startswith(WITHOUT_WHEEL)}
             build_wheels(Path(room, "wheels"), *sources)
             for (python, processor), pinned in wanted.items():
+                platforms = (*PLATFORMS, *LAST_RESORTS.get(python, ()))
                 run(
                     *(sys.executable, "-m", "pip", "download", "--quiet", "--no-deps"),
-                    *(f"--platform={one}_{processor}" for one in PLATFORMS),
+                    *(f"--platform={one}_{processor}" for one in platforms),
                     *(f"--python-version={python}", "--only-binary=:all:", f"--dest={room}/wheels"),
                     *(one for one in pinned if one not in sources),
                 )

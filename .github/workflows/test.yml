@@ -1,4 +1,4 @@
-# `make test` on Debian 12 with each Python, as an ordinary user. Tests that need root, namespaces or
+# `make test` on Debian with each Python, as an ordinary user. Tests that need root, namespaces or
 # further packages skip themselves; .ci/run runs those, too, on a machine of your own.
 # For a tag it then builds the files of a release, and keeps them with the run. It publishes nothing.
 name: test
@@ -23,9 +23,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ['3.11', '3.12', '3.13', '3.14']
+        python: ['3.11-slim-bookworm', '3.12-slim-bookworm', '3.13-slim-trixie', '3.14-slim-trixie', '3.15-slim-trixie']
     container:
-      image: python:${{ matrix.python }}-slim-bookworm
+      image: python:${{ matrix.python }}
       # Without an init, killed processes stay zombies and count as alive.
       options: --init
     steps:

@@ -113,8 +113,10 @@ def session_signers(cluster: ClusterFile, register: Mapping[str, str]) -> list[t
 def claim_of(
     text: str, cluster: str, signers: Iterable[tuple[str, str]], now: float
 ) -> Claim | None:
-    """The claim of a token, if one of `signers` made it and it counts at the Unix time `now`."""
+    """Return a token's claim, if one of `signers` made it and it is valid at Unix time `now`."""
     body, _, signature = text[:LONGEST_TOKEN].partition(".")
+    if "+" in body or "/" in body:  # no token has them, and Python 3.15 would print a warning
+        return None
     try:
         claim = msgspec.json.decode(base64.urlsafe_b64decode(body + "=="), type=Claim)
         signature = base64.b64encode(bytes.fromhex(signature)).decode()

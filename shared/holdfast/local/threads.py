@@ -13,7 +13,7 @@ import socket
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from concurrent.futures import Executor, Future
-from typing import Any, Generic, TypeVar, TypeVarTuple
+from typing import Any, Generic, TypeVar, TypeVarTuple, cast
 
 from holdfast import clock
 
@@ -116,9 +116,9 @@ class Loop(asyncio.SelectorEventLoop):
 
 
 def _function(call: Any) -> Hashable:
-    """The function behind the wrappers of `to_thread` and aiofiles."""
+    """Return the function behind the wrappers of `to_thread` and aiofiles."""
     while isinstance(call, functools.partial):
         in_context = isinstance(getattr(call.func, "__self__", None), contextvars.Context)
         call = call.args[0] if in_context else call.func
-    named: Hashable = getattr(call, "__code__", None) or getattr(call, "__qualname__", type(call))
-    return named
+    named = getattr(call, "__code__", None) or getattr(call, "__qualname__", type(call))
+    return cast(Hashable, named)

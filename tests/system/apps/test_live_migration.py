@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from holdfast.clock import wall_time
+from holdfast.local import pidfds
 from tests.support.collector import Collector
 from tests.system.apps import live_guest, migrations
 from tests.system.apps.debian_system import WITHIN
@@ -62,12 +63,12 @@ def qemu(host):
 def stopper(host, service):
     """A function that stops the service's main process until the block ends."""
     (pid,) = host.processes(service)[:1]
-    handle = os.pidfd_open(pid)
+    handle = pidfds.of(pid)
     try:
-        yield lambda: signal.pidfd_send_signal(handle, signal.SIGSTOP)
+        yield lambda: pidfds.send_signal(handle, signal.SIGSTOP)
     finally:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(handle, signal.SIGCONT)
+            pidfds.send_signal(handle, signal.SIGCONT)
         os.close(handle)
 
 
@@ -82,7 +83,7 @@ def held_at(site, step, source, target):
         return all(one.pulse.role == "primary" for one in now.volumes if one.node == target.name)
 
     waits = {"release": (source, STORAGE), "resume": (target, LIBVIRT)}.get(step, (target, STORAGE))
-    guest = os.pidfd_open(qemu(source)[0])
+    guest = pidfds.of(qemu(source)[0])
     with (
         ThreadPoolExecutor() as threads,
         migrations.status_reader(site) as until,

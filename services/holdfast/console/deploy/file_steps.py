@@ -76,7 +76,8 @@ def _entry(path: str) -> Entry | None:
         about = os.lstat(path)
     except (FileNotFoundError, NotADirectoryError):
         return None
-    entry, folder = _rights(about) | {"folders": {}}, path
+    entry: Entry = _rights(about) | {"folders": {}}
+    folder = path
     while (folder := os.path.dirname(folder)) != "/":
         entry["folders"][folder] = _rights(os.stat(folder))
     if stat.S_ISLNK(about.st_mode):

@@ -38,12 +38,12 @@ def framed(command: Command) -> Command:
 
     def blocking(*args: Any, **options: Any) -> int:
         with _result(options, own_json=own) as ended:
-            ended.code = command(*args, **options)
+            ended.code = cast(int, command(*args, **options))
         return ended.code
 
     async def waiting(*args: Any, **options: Any) -> int:
         with _result(options, own_json=own) as ended:
-            ended.code = await command(*args, **options)
+            ended.code = cast(int, await command(*args, **options))
         return ended.code
 
     wrapper: Any = waiting if inspect.iscoroutinefunction(command) else blocking

@@ -78,11 +78,12 @@ def programs(
     web: bool = False,
     only: Sequence[str] = (),
 ) -> list[Program]:
-    """Every program of a place in order of start; services find the rest in their environment.
+    """Return every program of a place, in the order in which they start.
 
+    Services find their other settings in their environment.
     `only` names the services, if they are not those of a cluster on one machine.
     """
-    services = _NODE if place in cluster.nodes else _WITNESS
+    services: tuple[str, ...] = _NODE if place in cluster.nodes else _WITNESS
     if place == notifier_place(cluster):
         services = (*services, "notifier")
     if web and place in serving(cluster.web, cluster.full_voters()):

@@ -14,6 +14,7 @@ import sys
 import tomlkit
 from anyio.from_thread import start_blocking_portal
 
+from holdfast.local import pidfds
 from tests.support import cluster_fixture
 from tests.support.waiting import gone, wait_for
 from tests.system.causes.stages import host
@@ -222,13 +223,13 @@ def worn_counters(site):
 @contextlib.contextmanager
 def _frozen(pid):
     """Holdfast may end the process meanwhile."""
-    process = os.pidfd_open(pid)
-    signal.pidfd_send_signal(process, signal.SIGSTOP)
+    process = pidfds.of(pid)
+    pidfds.send_signal(process, signal.SIGSTOP)
     try:
         yield
     finally:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(process, signal.SIGCONT)
+            pidfds.send_signal(process, signal.SIGCONT)
         os.close(process)
 
 

@@ -178,7 +178,7 @@ async def _existing(agents: Iterable[Agent], view: str, step: Step) -> list[View
 def _described(agent: Agent, done: ViewDone) -> list[View]:
     if done.view is None or agent.record is None:
         return []
-    fields = msgspec.structs.asdict(done.view) | {"broken": done.view.broken}
+    fields: dict[str, Any] = msgspec.structs.asdict(done.view) | {"broken": done.view.broken}
     return [View(volume=agent.volume, export=agent.volume, uuid=agent.record.uuid, **fields)]
 
 
