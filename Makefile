@@ -2,10 +2,12 @@
 # installed is what was tested. PYTHON may name any Python >= 3.11. The default is the version in
 # .python-version, or else the distribution's own, or else the first on the path. For Python 3.15,
 # orjson has wheels only from glibc 2.39 on, so an older system needs Rust to compile it.
-USABLE := import ensurepip, platform, shutil, sys, tomllib; \
-	assert sys.version_info < (3, 15) or shutil.which("cargo") or int(platform.libc_ver()[1].split(".")[1]) >= 39
+# It goes by its real path: a link of pyenv's lies in a home folder, which the tests' services cannot read.
+USABLE := import ensurepip, os, platform, shutil, sys, tomllib; \
+	assert sys.version_info < (3, 15) or shutil.which("cargo") or int(platform.libc_ver()[1].split(".")[1]) >= 39; \
+	print(os.path.realpath(sys.executable))
 PYTHON ?= $(shell for python in python$$(cat .python-version) /usr/bin/python3; do \
-	$$python -c '$(USABLE)' 2>/dev/null && echo $$python && exit; done; echo python3)
+	$$python -c '$(USABLE)' 2>/dev/null && exit; done; echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
@@ -33,6 +35,8 @@ $(STAMP): pyproject.toml constraints.txt .python-version
 	touch $@
 
 # A newer tested set: the newest versions that pyproject.toml allows. Test it before you keep it.
+# One set serves every Python, so make it on Debian 12, whose 3.11.2 is the oldest.
+constraints: PYTHON = /usr/bin/python3
 constraints:
 	$(PYTHON) -m venv --clear .venv-newest
 	.venv-newest/bin/pip install --quiet --disable-pip-version-check -e '.[dev]'
