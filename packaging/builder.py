@@ -257,10 +257,12 @@ def fill(template: str, values: Values) -> str:
 
 
 def write(path: Path, text: str) -> None:
-    """Compressed if the name says so, and executable if the text is a script."""
+    """Write a file. It is compressed if its name says so, and executable if it is a script."""
     path.parent.mkdir(parents=True, exist_ok=True)
     content = text.encode()
-    path.write_bytes(gzip.compress(content, mtime=0) if path.suffix == ".gz" else content)
+    if path.suffix == ".gz":
+        content = gzip.compress(content, compresslevel=9, mtime=0)  # Debian's policy demands 9
+    path.write_bytes(content)
     path.chmod(0o755 if text.startswith("#!") else 0o644)
 
 
