@@ -18,9 +18,10 @@ from subprocess import DEVNULL, Popen
 print(getuid(), Popen(["sleep", "900"], process_group=0, stdout=DEVNULL, stderr=DEVNULL).pid)
 """
 ON_HOST = """
-import subprocess
+import subprocess, xml
 from holdfast.kinds.filesystem import namespace
 namespace.enter()
+import wave, xml.dom, holdfast.kinds.filesystem.freezing, holdfast.healthcheck
 subprocess.run("mount -t tmpfs seen /srv && nbdfuse --version && rsync --version", shell=True)
 """
 

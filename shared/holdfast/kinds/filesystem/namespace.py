@@ -1,6 +1,7 @@
 """Enters the host's mount namespace: a mount in a service's own namespace is invisible outside."""
 
 import os
+import sys
 from pathlib import Path
 
 from holdfast.kinds.filesystem.task import SOCKET, Problem
@@ -33,7 +34,19 @@ def enter() -> None:
 
 
 def _reach_image(root: int) -> None:
-    """Let programs that the host lacks come from the image, and find the volume's socket."""
+    """Take modules, and programs that the host lacks, from the image. Find the volume's socket."""
+    _import_through(f"/proc/self/fd/{root}")
     os.environ["PATH"] += f":/proc/{os.getpid()}/fd/{root}{image.HOST_PROGRAMS}"
     if (socket := Path(os.environ.get(SOCKET, ""))).is_relative_to(image.STATE):
         os.environ[SOCKET] = str(image.STATE_ON_HOST / socket.relative_to(image.STATE))
+
+
+def _import_through(root: str) -> None:
+    """Make later imports search below `root`, since the host does not have this Python.
+
+    They cannot be avoided: the standard library imports many modules only at their first use.
+    """
+    packages = (vars(module).get("__path__") for module in list(sys.modules.values()) if module)
+    # The path of a namespace package is no list, and follows sys.path by itself.
+    for folders in (sys.path, *(path for path in packages if isinstance(path, list))):
+        folders[:] = [root + folder for folder in folders if folder.startswith("/")]

@@ -9,6 +9,7 @@ import ctypes
 import errno
 import os
 import signal
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -157,7 +158,7 @@ def _read_within(namespace: Namespace, member: str) -> None:
 
 
 def _within(namespace: Namespace, act: Callable[[], bytes]) -> bytes:
-    """What `act` returns in that namespace. Raises OSError.
+    """Call `act` in that namespace, and return its result. Raises OSError.
 
     By system calls in a child, since a container's own programs must not be run with our rights.
     """
@@ -169,6 +170,7 @@ def _within(namespace: Namespace, act: Callable[[], bytes]) -> bytes:
                 try:
                     # Another stop may be ending the members of that namespace.
                     signal.signal(signal.SIGTERM, signal.SIG_IGN)
+                    sys.meta_path.clear()  # a lazy import would run that container's code
                     _enter(namespace)
                     pipe.write(act())
                     pipe.flush()
