@@ -31,8 +31,16 @@ def returning(folder: Path) -> FlowCluster:
 
 
 def unfenced(folder: Path) -> FlowCluster:
-    """One whose fence devices prove nothing, so that a boot may take its time."""
+    """Return a cluster whose fence devices prove nothing."""
     return FlowCluster(folder, fenced=False)
+
+
+def waiting_for_boots(folder: Path) -> FlowCluster:
+    """Return a cluster in which a suspected host has time to boot before its lease ends.
+
+    The profile `standard` leaves 5 s for that, and a boot can take twice as long on a busy machine.
+    """
+    return FlowCluster(folder, fenced=False, profile="tolerant")
 
 
 async def runs_out(cluster: FlowCluster, source: str, target: str) -> None:

@@ -29,7 +29,9 @@ class FlowCluster(RunningCluster):
     devices cannot tell anything, and do nothing.
     """
 
-    def __init__(self, folder: Path, *, keys: str = "", fenced: bool = True) -> None:
+    def __init__(
+        self, folder: Path, *, keys: str = "", fenced: bool = True, profile: str = "standard"
+    ) -> None:
         self.folder = folder
         self.record = folder / "record"
 
@@ -38,12 +40,12 @@ class FlowCluster(RunningCluster):
                 text = text.replace(f"[nodes.{host}]\n", f"[nodes.{host}]\n{_OFTEN}")
             text = text.replace("[groups.ledger]\n", f"[groups.ledger]\n{keys}")
             # As often as a test likes, too.
-            text = text.replace('profile = "standard"\n', 'profile = "standard"\nfence_limit = 2\n')
+            text = text.replace("[cluster]\n", "[cluster]\nfence_limit = 2\n")
             return text if fenced else _of_nothing(text)
 
         super().__init__(
             folder,
-            profile="standard",
+            profile=profile,
             extra=self._gate() + QUIET,
             attempts=0,
             any_moves=True,

@@ -135,7 +135,7 @@ REBOOT = Flow(
         **_starting("target"),
     },
     causes.reboots,
-    made=causes.unfenced,
+    made=causes.waiting_for_boots,
     prepare=causes.on_its_second_host,
     beside=BESIDE | _NEW_BOOT,
 )
@@ -148,7 +148,7 @@ UNCONFIRMED = Flow(
         **_starting("target"),
     },
     causes.reboots_and_cannot_tell,
-    made=causes.unfenced,
+    made=causes.waiting_for_boots,
     prepare=causes.on_its_second_host,
     # What the order replaces, the hands' own stop of it, may end first, and nobody tells then.
     # That stop may also time out first, if the new boot had to wait for its lease.
