@@ -1,7 +1,5 @@
 """The installation on hosts that lack what it needs, and what the other tests expect of a host."""
 
-import sys
-
 import pytest
 
 from tests.system.apps import manual
@@ -20,7 +18,8 @@ def test_deploy_names_what_is_missing_and_the_first_example_fails_over(tmp_path)
         site.alpha.install(*manual.packages(said))
         site.on_each(lambda one: one.install("python3"), [site.beta, site.witness])
         said = site.holdfast("deploy wheels", code=2)
-        assert f"beta, witness: python3.{sys.version_info.minor} cannot make an environment" in said
+        python = site.beta.run("readlink /usr/bin/python3").strip()
+        assert f"beta, witness: {python} cannot make an environment" in said
         site.on_each(lambda one: one.run(UNCHANGED), site.places)
         site.on_each(lambda one: one.install(*manual.packages(said)), [site.beta, site.witness])
         site.holdfast("deploy wheels")
