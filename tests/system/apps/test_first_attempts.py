@@ -62,10 +62,23 @@ def attempt(site, unit):
     site.holdfast(f"switchover {group}")
     for word in ("earlier", "later"):
         client(site, site.beta, unit, "get", address, word)
-    site.holdfast(f"stop {group}")
+    return group
+
+
+def give_back(site, unit, group):
+    """Unprotect the service and delete its volume, since the disks cannot hold all of the list."""
+    said = site.beta.run(f"holdfast unprotect {group} --yes", within=300)
+    sys.stdout.write(said)
+    for word in ("earlier", "later"):
+        client(site, site.beta, unit, "get", site.beta.address(), word)
+    site.beta.run(f"systemctl stop {unit}")
+    removals = dict(re.findall(r"stays on (\w+); to delete it afterwards: (.*)", said))
+    for host in site.hosts:
+        host.run(removals[host.name])
 
 
 @pytest.mark.parametrize("unit", SERVICES)
 def test_a_service_moves_with_all_its_data(unit, site):
     install(site, unit)
-    attempt(site, unit)
+    group = attempt(site, unit)
+    give_back(site, unit, group)
