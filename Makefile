@@ -86,7 +86,7 @@ test-newest test-oldest: test-%:
 # tests/suites/table.toml has the suites, and CONTRIBUTING.md what INSTALL=1 and FORCE=1 do.
 SUITE = $(BIN)/python -m tests.suites $(if $(filter 1,$(INSTALL)),--install)
 suite: $(STAMP) ## list the long suites and their results; NAME=... runs one
-	@$(SUITE) $(if $(filter 1,$(FORCE)),--force) $(NAME)
+	@$(SUITE) $(if $(filter 1,$(FORCE)),--force) $(if $(AFTER),--after $(AFTER)) $(NAME)
 
 .PHONY: suite-page
 suite-page: $(STAMP)

@@ -27,9 +27,14 @@ def show(table: Table, results: Results) -> None:
 
 
 def attempt(
-    suite: Suite, table: Table, results: Results, *, install: bool, force: bool
+    suite: Suite, table: Table, results: Results, *, install: bool, force: bool, after: str
 ) -> tuple[str, str]:
-    """The verdict of one run, and its reason."""
+    """Run the suite once, and return the verdict and its reason."""
+    try:
+        if after:
+            results.carry_over(suite, after)
+    except LookupError as error:
+        return "not run", str(error)
     try:
         if install:
             needs.install(suite)
@@ -62,11 +67,15 @@ def run_all(suites: list[Suite], table: Table, given: argparse.Namespace) -> int
             continue
         say(f"\n==> {title} on {results.revision}, about {suite.minutes:g} min")
         try:
-            verdict, why = attempt(suite, table, results, install=given.install, force=given.force)
+            verdict, why = attempt(
+                suite, table, results, install=given.install, force=given.force, after=given.after
+            )
         except KeyboardInterrupt:
             verdict, why = "interrupted", f"`make suite NAME={title}` resumes"
         seconds = round(time.monotonic() - began)
-        results.add(suite, Run(verdict, why, seconds, suite.settings))
+        results.add(
+            suite, Run(verdict, why, seconds, suite.settings, earlier=results.earlier(suite))
+        )
         lines.append(f"{title:16} {seconds:5} s  {results.summary(suite)}{why and ': '}{why}")
         if verdict != "passed":
             unpassed.append(title)
@@ -86,6 +95,7 @@ def main() -> int:
     option("--install", action="store_true", help="install what they need, as root on Debian")
     option("--packages", action="store_true", help="install their packages, and run nothing")
     option("--force", action="store_true", help="run from the start, whatever the machine lacks")
+    option("--after", default="", metavar="COMMIT", help="leave out what passed on that commit")
     option("--within", type=int, metavar="SECONDS", help="run those that fit, in turn")
     option("--without", nargs="+", default=[], metavar="NAME", help="leave these out")
     option("--page", action="store_true", help=f"add the results to {page.PAGE}")

@@ -17,7 +17,8 @@ _HEAD = """# What ran on which commit
 
 This page shows the last recorded whole run of each [suite](../../CONTRIBUTING.md#suites), and
 `make suite-page` writes it. Samples, interrupted runs, and runs with other settings or uncommitted
-changes are left out. A suite is incomplete if it skipped a test. The system is the one that ran the
+changes are left out. A suite is incomplete if it skipped a test. One that passed "in part on" an
+earlier commit repeated only the tests that had not passed there. The system is the one that ran the
 suite. Test machines that install Holdfast, as in `fresh` and `installed`, use Debian's own Python.
 
 Of {all} suites, {passed} passed their last recorded run.

@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import platform
+import shutil
 import subprocess
 import time
 from collections.abc import Iterator
@@ -30,6 +31,8 @@ class Run:
     settings: str = ""
     ended: float = field(default_factory=time.time)
     system: str = field(default_factory=_system)
+    earlier: str = ""
+    """The earlier revisions whose passed tests this run did not repeat."""
 
 
 def revision() -> str:
@@ -65,7 +68,8 @@ def _root() -> Path:
 def _summary(runs: list[Run]) -> str:
     *earlier, last = runs or [Run("not run")]
     failures = sum(run.verdict == "failed" for run in earlier)
-    return last.verdict + (f", after {failures} failed" if failures else "")
+    retried = f", after {failures} failed" if failures else ""
+    return last.verdict + retried + (f", in part on {last.earlier}" if last.earlier else "")
 
 
 def whole_runs(suite: Suite) -> Iterator[tuple[str, str, Run]]:
@@ -86,6 +90,28 @@ class Results:
         """A run with other settings has its own, so it never counts for the whole suite."""
         suffix = f"+{_digest(suite.settings.encode())}" if suite.settings else ""
         return self._root / self.revision / f"{suite.name}{suffix}"
+
+    def earlier(self, suite: Suite) -> str:
+        """Return the revisions from which the suite's progress was carried over, if any."""
+        file = self.folder(suite) / "progress" / "earlier"
+        return file.read_text("utf-8") if file.exists() else ""
+
+    def carry_over(self, suite: Suite, commit: str) -> None:
+        """Copy the suite's progress from an earlier commit, unless this revision has its own.
+
+        Raises LookupError if the suite has no progress on that commit.
+        """
+        own = self.folder(suite) / "progress"
+        if own.exists():
+            return
+        names = [folder.name for folder in self._root.glob("[0-9a-f]" * 12)]
+        for before in (Results(name) for name in names if name.startswith(commit[:12])):
+            if (progress := before.folder(suite) / "progress").exists():
+                shutil.copytree(progress, own)
+                revisions = filter(None, (before.earlier(suite), before.revision[:8]))
+                (own / "earlier").write_text(" and ".join(revisions), "utf-8")
+                return
+        raise LookupError(f"{self._root} has no run of it on {commit}; run it without AFTER")
 
     def add(self, suite: Suite, run: Run) -> None:
         self.folder(suite).mkdir(parents=True, exist_ok=True)

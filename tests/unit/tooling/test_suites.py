@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.suites import page, table
-from tests.suites.results import Results, Run
+from tests.suites.results import Results, Run, revision
 from tests.support.mounting import cleared
 from tests.system.volumes.tools import need, need_devices
 
@@ -103,6 +103,20 @@ def test_a_pass_counts_only_for_its_commit_and_settings(suites):
     assert suites("shell")[::2] == (0, ["shell"])
     code, said, _ = suites("shell", THEN="touch new")
     assert (code, "the checkout changed" in said) == (1, True)
+
+
+@pytest.mark.slow
+def test_after_a_fix_only_the_failed_test_runs_and_the_page_names_both_commits(suites):
+    assert suites("tests", two="unclean")[::2] == (1, ["first", "one", "two"])
+    failed = revision()[:8]
+    commit()
+    code, said, ran = suites("tests", "shell", "--after", failed)
+    assert (code, ran) == (1, ["two"]), said
+    assert f"has no run of it on {failed}" in said
+    suites("--page")
+    assert f"| passed, in part on {failed} | {revision()[:8]} |" in page.PAGE.read_text()
+    code, said, ran = suites("tests", "--force")
+    assert (code, ran, "in part" in said) == (0, ["first", "one", "two"], False)
 
 
 def test_what_is_lacking_is_named_and_never_passes(suites):
