@@ -99,19 +99,25 @@ class Results:
     def carry_over(self, suite: Suite, commit: str) -> None:
         """Copy the suite's progress from an earlier commit, unless this revision has its own.
 
-        Raises LookupError if the suite has no progress on that commit.
+        Raises LookupError unless `commit` names a single commit on which the suite is unfinished.
         """
         own = self.folder(suite) / "progress"
         if own.exists():
             return
-        names = [folder.name for folder in self._root.glob("[0-9a-f]" * 12)]
-        for before in (Results(name) for name in names if name.startswith(commit[:12])):
-            if (progress := before.folder(suite) / "progress").exists():
-                shutil.copytree(progress, own)
-                revisions = filter(None, (before.earlier(suite), before.revision[:8]))
-                (own / "earlier").write_text(" and ".join(revisions), "utf-8")
-                return
-        raise LookupError(f"{self._root} has no run of it on {commit}; run it without AFTER")
+        names = sorted(folder.name for folder in self._root.glob("[0-9a-f]" * 12))
+        named = [Results(name) for name in names if name.startswith(commit[:12])]
+        found = [results for results in named if (results.folder(suite) / "progress").exists()]
+        if not found:
+            raise LookupError(f"{self._root} has no run of it on {commit}; run it without AFTER")
+        if len(found) > 1:
+            choices = " and ".join(results.revision for results in found)
+            raise LookupError(f"{commit} matches {choices}; give one of them as AFTER")
+        [before] = found
+        if before.summary(suite).startswith("passed"):
+            raise LookupError(f"it passed on {commit} and has nothing left; run it without AFTER")
+        shutil.copytree(before.folder(suite) / "progress", own)
+        revisions = filter(None, (before.earlier(suite), before.revision[:8]))
+        (own / "earlier").write_text(" and ".join(revisions), "utf-8")
 
     def add(self, suite: Suite, run: Run) -> None:
         self.folder(suite).mkdir(parents=True, exist_ok=True)

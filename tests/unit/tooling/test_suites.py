@@ -119,6 +119,33 @@ def test_after_a_fix_only_the_failed_test_runs_and_the_page_names_both_commits(s
     assert (code, ran, "in part" in said) == (0, ["first", "one", "two"], False)
 
 
+def test_after_refuses_a_commit_on_which_the_suite_passed(suites):
+    assert suites("shell")[::2] == (0, ["shell"])
+    passed = revision()[:8]
+    commit()
+    code, said, ran = suites("shell", "--after", passed)
+    assert (code, ran) == (1, []), said
+    assert f"it passed on {passed}" in said
+    assert suites("shell")[::2] == (0, ["shell"])
+
+
+def test_after_refuses_a_prefix_of_two_commits(suites):
+    for name in ("abc000000000", "abc111111111"):
+        Path(".suites", name, "shell", "progress").mkdir(parents=True)
+    code, said, ran = suites("shell", "--after", "abc")
+    assert (code, ran) == (1, []), said
+    assert "abc matches abc000000000 and abc111111111" in said
+    code, said, ran = suites("shell", "--after", "abc1")
+    assert (code, ran) == (0, ["shell"]), said
+    assert "in part on abc11111" in said
+
+
+def test_make_hands_after_to_the_runner():
+    command = ["make", "--dry-run", "suite", "NAME=postgres", "AFTER=1a2b"]
+    plan = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
+    assert re.search(r"tests\.suites +--after 1a2b postgres$", plan, re.M), plan
+
+
 def test_what_is_lacking_is_named_and_never_passes(suites):
     code, said, ran = suites("needy", "shell")
     assert (code, ran) == (1, ["shell"])
