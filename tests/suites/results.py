@@ -113,7 +113,7 @@ class Results:
             choices = " and ".join(results.revision for results in found)
             raise LookupError(f"{commit} matches {choices}; give one of them as AFTER")
         [before] = found
-        if before.summary(suite).startswith("passed"):
+        if (runs := before.runs(suite)) and runs[-1].verdict == "passed":
             raise LookupError(f"it passed on {commit} and has nothing left; run it without AFTER")
         shutil.copytree(before.folder(suite) / "progress", own)
         revisions = filter(None, (before.earlier(suite), before.revision[:8]))
