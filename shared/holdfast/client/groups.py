@@ -42,6 +42,8 @@ class Progress:
     """Fed with every status that is seen."""
 
     group: str
+    silent: set[str] = field(default_factory=set, kw_only=True)
+    """Boots that have not been heard since before the request, so that it did not cost them."""
     _phase: tuple[str, str | None] = ("", None)
     _since: float = 0.0
     _reported: str = ""
@@ -49,7 +51,8 @@ class Progress:
     """Nodes that it was to leave: their boot, and why they were to be switched off for it."""
 
     def update(self, status: StatusReply, now: float) -> str:
-        """What it waits for, if it is time to say so, and was not said."""
+        """Note a status, and return what the group waits for if that is new and worth a line."""
+        self.silent -= {node.boot for node in status.nodes if node.state == "alive"}
         found = next((one for one in status.groups if one.group == self.group), None)
         if found is None:
             return ""
@@ -75,10 +78,11 @@ class Progress:
         return text
 
     def switched_off(self, status: StatusReply) -> str:
-        """Which host was lost on the way, and why; empty: none."""
+        """Return which host was lost during the move, and why, or an empty text if none was."""
         for node in status.nodes:
             boot, why = self._left.get(node.node, (node.boot, ""))
-            if node.node in self._left and (node.state != "alive" or node.boot != boot):
+            lost = node.state != "alive" or node.boot != boot
+            if node.node in self._left and lost and boot not in self.silent:
                 if why:
                     return f"{node.node} was switched off for it: {why}"
                 return f"{node.node} was lost on the way, or switched off for it"
@@ -107,11 +111,12 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 async def request_and_wait(
     bus: Bus, request: GroupRequest, timeout: float, *, quiet: bool, itself: bool
 ) -> Outcome:
-    """Ask, and follow the group to its end. A migration is waited for as long as it advances.
+    """Send a request and follow its group to the end. A migration may last while it advances.
 
-    `itself`: a refusal is none if the group is on its way already, as a held one may be.
+    With `itself`, a refusal is ignored if the group is already on its way, as a held one may be.
     """
-    reply = await _begin(bus, request, timeout)
+    before = await read_status(bus, brief=True)
+    reply = await _begin(bus, request, before, timeout)
     if isinstance(reply, GroupStatus):
         reason = "" if itself else "nothing is changed"
         return Outcome(
@@ -127,7 +132,8 @@ async def request_and_wait(
     def of(status: StatusReply) -> GroupStatus | None:
         return next((found for found in status.groups if found.group == request.group), None)
 
-    progress = Progress(request.group)
+    silent = {node.boot for node in before.nodes if node.state != "alive"}
+    progress = Progress(request.group, silent=silent)
     waits = ""
 
     def settled(status: StatusReply) -> bool:
@@ -155,13 +161,14 @@ async def request_and_wait(
     return outcome
 
 
-async def _begin(bus: Bus, request: GroupRequest, timeout: float) -> Begun | Refused | GroupStatus:
-    """The leader's answer, or the group if it is as requested.
+async def _begin(
+    bus: Bus, request: GroupRequest, before: StatusReply, timeout: float
+) -> Begun | Refused | GroupStatus:
+    """Return the leader's answer, or the group if it is as requested.
 
     A refusal during a move says nothing yet: the move may be that of an earlier, equal request, or
     the failover from a host that has just died. The request is then judged after the move.
     """
-    before = await read_status(bus, brief=True)
     if group := as_requested(before, request):
         return group
     reply = await ask_with_retries(bus, request, timeout)
@@ -200,14 +207,25 @@ def _owner_lives(status: StatusReply, group: GroupStatus) -> bool:
 
 
 def _moves(status: StatusReply, request: GroupRequest) -> bool:
-    """Whether the group is about to come to rest without a person."""
+    """Return whether the group is about to come to rest without a person."""
     group = next((one for one in status.groups if one.group == request.group), None)
     if group is None or group.command:
         return False
     if group.migration:
         return group.migration.target == request.target
-    doubted = {one.node for one in status.nodes if one.state != "alive" and one.lease_valid}
+    # A failover begins a moment after the owner's lease has ended, unless a maintenance forbids it.
+    follows = group.phase == "active" and not _in_maintenance(status, group)
+    silent = (node for node in status.nodes if node.state != "alive")
+    doubted = {node.node for node in silent if node.lease_valid or follows}
     return group.storing or group.phase in _WAITS or group.owner in doubted
+
+
+def _in_maintenance(status: StatusReply, group: GroupStatus) -> bool:
+    covering = [("cluster", status.cluster), ("group", group.group), ("node", group.owner)]
+    return any(
+        mark.kind == "maintenance" and not mark.drained and (mark.scope, mark.name) in covering
+        for mark in status.marks
+    )
 
 
 def _report_lags(status: StatusReply, request: GroupRequest) -> bool:

@@ -94,22 +94,70 @@ def test_who_waits_is_told_for_what() -> None:
     assert said[0] == "it is being stopped on alpha"
 
 
-@pytest.mark.parametrize("action", ["switchover", "start"])
-async def test_a_request_succeeds_while_the_record_is_ahead_of_the_pulse(action, monkeypatch):
+async def command(world, monkeypatch, action, target=None, *, step=0.01):
+    """Run a command against the world, which advances by `step` with each question for a status."""
+
     class Leader:
         async def request(self, _subject, request, _reply, **_options):
             if isinstance(request, GroupRequest):
                 return world.ask(request.action, request.target)
-            world.run(0.001)
-            return status(world.deciders[world.leader()], world.now)
+            world.run(step)
+            while world.leader() is None:
+                world.run(step)
+            return status(world.deciders[world.leader()], world.now, brief=True)
 
     monkeypatch.setattr("holdfast.client.leader.POLL", 0.0)
+    monkeypatch.setattr("holdfast.client.leader.monotonic", lambda: world.now)
+    request = GroupRequest(action=action, group="g0", target=target, operator="ann")
+    return await request_and_wait(Leader(), request, 60.0, quiet=True, itself=False)
+
+
+@pytest.mark.parametrize("action", ["switchover", "start"])
+async def test_a_request_succeeds_while_the_record_is_ahead_of_the_pulse(action, monkeypatch):
     world = World(cluster())
     world.run(30.0)
     world.ask("switchover")
     while waiting(shown(world)):
         world.run(0.001)
     assert (shown(world).owner, shown(world).runs) == ("beta", False)
-    request = GroupRequest(action=action, group="g0", target="beta", operator="ann")
-    outcome = await request_and_wait(Leader(), request, 10.0, quiet=True, itself=False)
+    outcome = await command(world, monkeypatch, action, "beta", step=0.001)
     assert (outcome.done, outcome.changed, outcome.owner) == (True, False, "beta"), outcome
+
+
+@pytest.mark.parametrize(
+    ("action", "target", "owner"),
+    [("switchover", "beta", "beta"), ("start", None, "beta"), ("stop", None, None)],
+)
+async def test_a_request_succeeds_while_a_dead_owner_is_only_suspected(
+    action, target, owner, monkeypatch
+):
+    world = World(cluster(fencing="lease-only"))
+    world.run(30.0)
+    world.kill("alpha")
+    outcome = await command(world, monkeypatch, action, target)
+    assert (outcome.done, outcome.owner) == (True, owner), outcome
+    assert "alpha was" not in outcome.reason
+
+
+@pytest.mark.parametrize(("scope", "name"), [("cluster", "w"), ("group", "g0"), ("node", "alpha")])
+async def test_no_command_waits_for_a_failover_that_maintenance_forbids(scope, name, monkeypatch):
+    world = World(cluster(fencing="lease-only"))
+    world.run(30.0)
+    world.maintain(scope, name)
+    world.run(1.0)
+    world.kill("alpha")
+    world.run(30.0)
+    began = world.now
+    outcome = await command(world, monkeypatch, "start")
+    assert not outcome.done, outcome
+    assert world.now - began < 10.0
+
+
+def test_a_silent_owner_that_returns_and_is_then_switched_off_is_named():
+    world = World(cluster())
+    world.run(30.0)
+    world.hosts["alpha"].stop_fails = True
+    world.ask("switchover")
+    progress = Progress("g0", silent={world.hosts["alpha"].boot})
+    end, _ = followed(world, progress)
+    assert "alpha was switched off for it" in progress.switched_off(end)
