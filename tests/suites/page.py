@@ -34,7 +34,13 @@ def update(table: Table) -> None:
     last = {}
     for suite in table.select(["all"]):
         runs = [
-            {"commit": commit, "result": result, "ended": run.ended, "system": run.system}
+            {
+                "commit": commit,
+                "verdict": run.verdict,
+                "result": result,
+                "ended": run.ended,
+                "system": run.system,
+            }
             for commit, result, run in whole_runs(suite)
         ]
         if suite.name in known:
@@ -47,7 +53,7 @@ def update(table: Table) -> None:
 
 
 def render(table: Table, last: dict[str, dict[str, Any]]) -> str:
-    """The page for the last run of each suite."""
+    """Return the page that shows the last run of each suite."""
     rows = []
     for suite in table.select(["all"]):
         cells = ["no run is recorded", "", "", ""]
@@ -57,5 +63,5 @@ def render(table: Table, last: dict[str, dict[str, Any]]) -> str:
         rows.append(
             f"| `{suite.name}` | {suite.about.partition('; ONLY')[0]} | {' | '.join(cells)} |\n"
         )
-    passed = sum(run["result"].startswith("passed") for run in last.values())
+    passed = sum(run["verdict"] == "passed" for run in last.values())
     return _HEAD.format(all=len(rows), passed=passed) + "".join(rows)

@@ -212,10 +212,12 @@ def test_the_page_keeps_the_last_whole_run_of_each_suite(suites):
     assert results()["shell"] == "passed"
     shutil.rmtree(".suites")
     assert results()["shell"] == "passed"
+    assert "suites, 1 passed" in page.PAGE.read_text()
     Path("table.toml").write_text(TABLE.replace("${THEN:-}", "false"))
     commit()
     suites("shell")
     assert results()["shell"] == "failed"
+    assert "suites, 0 passed" in page.PAGE.read_text()
 
 
 def test_the_page_of_the_suites_is_current():
