@@ -26,12 +26,19 @@ def of_checkout(target: Path, *arguments: str) -> Path:
 
 
 def of_commit(commit: str, extras: str = "") -> Path:
-    """A folder of the cache, with the commit's dependencies in today's versions."""
-    with cached("wheels", *_inputs(), commit, extras) as (folder, missing):
+    """Return a folder of the cache with a commit's wheel and the dependencies that it pins.
+
+    That commit's `deploy` accepts no other versions. A commit without pins gets those of HEAD.
+    """
+    has_pins = run("git", "ls-tree", commit, "constraints.txt")
+    pins = run("git", "show", f"{commit if has_pins else 'HEAD'}:constraints.txt")
+    with cached("wheels", run(PYTHON, "--version"), pins, commit, extras) as (folder, missing):
         if missing:
-            source = folder / "source.tar"
+            source, constraints = folder / "source.tar", folder / "constraints.txt"
             run("git", "archive", "--prefix=holdfast/", "--output", source, commit)
-            run(*_PIP_WHEEL, *PINNED, "--wheel-dir", folder / "wheels", f"{source}{extras}")
+            constraints.write_text(pins)
+            arguments = ("--constraint", constraints, "--wheel-dir", folder / "wheels")
+            run(*_PIP_WHEEL, *arguments, f"{source}{extras}")
             source.unlink()
     return folder / "wheels"
 
