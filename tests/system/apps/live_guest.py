@@ -30,6 +30,8 @@ FILE_DISK = """<disk type="file"><driver name="qemu" type="{format}" cache="none
 _PORT, _SERIAL_PORTS, _OCTET = 7000, 7100, 20
 _START_UP = """
 ip address flush dev eth0; ip address add $address/24 dev eth0
+# As on any real system, programs end before the power-off, in which the kernel fails their I/O.
+sed -i '1a killall -9 writer' /sbin/shutdown /etc/acpi/PWRF/00000080
 writer &
 """
 # QEMU before 9.0 misses writes of an emulated processor during a migration, and so corrupts the
