@@ -153,6 +153,27 @@ async def test_no_command_waits_for_a_failover_that_maintenance_forbids(scope, n
     assert world.now - began < 10.0
 
 
+async def test_a_start_waits_for_the_failover_from_a_host_that_dies_in_a_drain(monkeypatch):
+    world = World(cluster(fencing="lease-only"))
+    world.run(30.0)
+    assert isinstance(world.maintain("node", "alpha", drain=True), Begun)
+    world.run(1.0)
+    world.kill("alpha")
+    outcome = await command(world, monkeypatch, "start")
+    assert (outcome.done, outcome.owner) == (True, "beta"), outcome
+
+
+async def test_no_command_waits_for_a_failover_that_needs_a_person(monkeypatch):
+    world = World(cluster(device=False))
+    world.run(30.0)
+    world.kill("alpha")
+    world.run(30.0)
+    began = world.now
+    outcome = await command(world, monkeypatch, "start")
+    assert not outcome.done, outcome
+    assert world.now - began < 10.0
+
+
 def test_a_silent_owner_that_returns_and_is_then_switched_off_is_named():
     world = World(cluster())
     world.run(30.0)
