@@ -290,12 +290,14 @@ def test_a_host_is_added_and_removed(tmp_path, software):
         assert not gamma.run(f"find {UNITS} {NEEDRESTART.parent} -path '*holdfast*'")
 
 
-def test_deploy_repairs_a_host_whose_python_has_changed(tmp_path, software):
-    wheels = software.preinstalled(software.present())
+@pytest.mark.parametrize("moved", [False, True], ids=["wheels kept", "wheels moved"])
+def test_deploy_repairs_a_host_whose_python_has_changed(tmp_path, software, moved):
+    wheels, named = software.preinstalled(software.present()), tmp_path / "wheels"
+    named.symlink_to(wheels)
     with site(tmp_path, software, *PLACES) as (desk, alpha, beta, _):
         desk.run(INIT)
         desk.describe(GROUP)
-        desk.run(f"holdfast deploy {wheels}")
+        desk.run(f"holdfast deploy {named}")
         desk.active_on("alpha")
         workload = alpha.run(WORKLOAD)
         beta.run(f"test -s {NEEDRESTART}")
@@ -303,8 +305,10 @@ def test_deploy_repairs_a_host_whose_python_has_changed(tmp_path, software):
         # Another Python looks for packages in another folder.
         beta.run(f"rm -r {RELEASES}/{read_package(wheels)['release']}-host/lib")
         beta.does("systemctl restart 'holdfast@*'")
-        assert "has its Python changed" in desk.run("holdfast deploy", code=2)
-        desk.run(f"holdfast deploy {wheels}")
+        if moved:
+            named.unlink()
+            assert "has its Python changed" in desk.run("holdfast deploy", code=2)
+        assert "beta: installing" in desk.run(f"holdfast deploy {wheels if moved else ''}")
         beta.run("holdfast --version")
         assert alpha.run(WORKLOAD) == workload
         desk.run("holdfast switchover work")
