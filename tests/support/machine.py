@@ -17,6 +17,7 @@ from holdfast.local import pidfds
 from tests.support.lab import Lab, inside
 
 WITHIN = 60.0
+_COVERED = ("etc", "opt", "run", "srv", "usr", "var")
 _BOOT = """
 set -e
 hostname "$1"
@@ -70,6 +71,8 @@ class Machine:
     def __init__(self, name: str, folder: Path, lab: Lab) -> None:
         self.name, self.folder, self._lab = name, folder, lab
         self._process: subprocess.Popen[bytes] | None = None
+        top = folder.resolve().parts[1]
+        assert top not in _COVERED, f"a machine has a /{top} of its own: set TMPDIR outside it"
         folder.mkdir()
         # Processor weights must rank a machine's containers, not starve those of another machine.
         (folder / "daemon.json").write_text(json.dumps({"cgroup-parent": f"/docker/{name}"}))
