@@ -1,7 +1,8 @@
 """A pytest plugin that lets a suite resume, and tells its runner which tests were skipped.
 
 SUITE_PROGRESS names a folder. Its file `passed` lists the tests that need not run again, and
-`skipped` gets the reason of each skip.
+`skipped` gets the reason of each skip. `failures` gets each failure at once, whereas pytest prints
+them only at its end.
 """
 
 import os
@@ -40,7 +41,9 @@ class Recorder:
 
     def pytest_runtest_logreport(self, report):
         self._note_skip(report)
-        if report.passed and report.when == "call":
+        if report.failed:
+            self._append("failures", f"=== {report.nodeid}\n{report.longreprtext}")
+        elif report.passed and report.when == "call":
             self._called.add(report.nodeid)
         elif report.passed and report.when == "teardown" and report.nodeid in self._called:
             self._append("passed", report.nodeid)
@@ -54,19 +57,28 @@ class Recorder:
             file.write(f"{line}\n")
 
 
+def _may_be_built_on(item):
+    """Return whether a test has no parameters, and shares one of our fixtures with others."""
+    if hasattr(item, "callspec"):
+        return False
+    used = [definitions[-1] for definitions in item._fixtureinfo.name2fixturedefs.values()]
+    # The fixtures of plugins, such as `tmp_path_factory`, belong to no file or folder.
+    return any(fixture.scope != "function" and fixture.baseid for fixture in used)
+
+
 class Resumer:
     def __init__(self, passed):
         self._passed = passed
 
     @pytest.hookimpl(trylast=True)  # after the selection by markers, and xdist's renaming
     def pytest_collection_modifyitems(self, config, items):
-        """An unfinished file repeats its plain tests, which may build on each other."""
+        """Leave out the tests that have passed, unless an unfinished one may build on them."""
         unfinished = {item.path for item in items if item.nodeid not in self._passed}
         done = {
             item
             for item in items
             if item.nodeid in self._passed
-            and (hasattr(item, "callspec") or item.path not in unfinished)
+            and not (item.path in unfinished and _may_be_built_on(item))
         }
         config.hook.pytest_deselected(items=[*done])
         items[:] = [item for item in items if item not in done]

@@ -81,6 +81,10 @@ def suites(tmp_path, monkeypatch):
 def test_a_suite_resumes_until_nothing_fails_or_is_skipped(suites, workers):
     code, said, ran = suites("tests", WORKERS=workers, two="unclean")
     assert (code, ran) == (1, ["first", "one", "two"]), said
+    (failures,) = Path(".suites").glob("**/failures")
+    assert re.match(
+        r"=== test_it.py::test_it\[two\]\n.*AssertionError", failures.read_text(), re.DOTALL
+    )
     code, said, ran = suites("tests", WORKERS=workers, two="needs fio")
     assert (code, ran) == (1, ["two"]), said
     assert "incomplete, after 1 failed: skipped: needs fio" in said
@@ -88,6 +92,25 @@ def test_a_suite_resumes_until_nothing_fails_or_is_skipped(suites, workers):
     assert (code, ran) == (0, ["two"]), said
     assert "passed, after 1 failed" in said
     assert suites("tests", WORKERS=workers)[::2] == (0, [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("scope", "repeated"), [("function", []), ("module", ["earlier"])])
+def test_a_passed_test_is_repeated_only_if_it_shares_a_fixture(suites, scope, repeated):
+    earlier = f"""
+import pytest
+
+@pytest.fixture(scope="{scope}")
+def cluster(): ...
+
+def test_earlier(cluster, tmp_path):
+    with open("ran", "a") as file:
+        print("earlier", file=file)
+"""
+    Path("test_it.py").write_text(earlier + TESTS)
+    commit()
+    assert suites("tests", two="unclean")[::2] == (1, ["first", "earlier", "one", "two"])
+    assert suites("tests")[::2] == (0, [*repeated, "two"])
 
 
 @pytest.mark.slow
