@@ -50,6 +50,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     package
         Holdfast's wheel, or a folder with all wheels, for places without a working Holdfast. The
         default is the package that is installed here. Blank machines then get its dependencies too.
+        Without such a package, it is the wheels that were named last, if they are unchanged.
     """
     async with operation(options, "deploy", or_own(package)) as rollout:
         await preview(rollout)
