@@ -32,6 +32,7 @@ def run(suite: Suite, folder: Path, harmless_skips: list[str]) -> tuple[str, str
             continue
         progress.mkdir(parents=True, exist_ok=True)
         (progress / "skipped").write_text("")
+        (progress / "failures").unlink(missing_ok=True)
         say(command)
         code = _execute(command, progress, log)
         reasons = (progress / "skipped").read_text("utf-8").splitlines()

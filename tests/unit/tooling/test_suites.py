@@ -88,6 +88,7 @@ def test_a_suite_resumes_until_nothing_fails_or_is_skipped(suites, workers):
     code, said, ran = suites("tests", WORKERS=workers, two="needs fio")
     assert (code, ran) == (1, ["two"]), said
     assert "incomplete, after 1 failed: skipped: needs fio" in said
+    assert not failures.exists()
     code, said, ran = suites("tests", WORKERS=workers, two="this kernel has nbd")
     assert (code, ran) == (0, ["two"]), said
     assert "passed, after 1 failed" in said
@@ -95,7 +96,9 @@ def test_a_suite_resumes_until_nothing_fails_or_is_skipped(suites, workers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("scope", "repeated"), [("function", []), ("module", ["earlier"])])
+@pytest.mark.parametrize(
+    ("scope", "repeated"), [("function", []), ("module", ["earlier"]), ("session", ["earlier"])]
+)
 def test_a_passed_test_is_repeated_only_if_it_shares_a_fixture(suites, scope, repeated):
     earlier = f"""
 import pytest
