@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.volumes import VolumeMember
+from holdfast.prose import limits
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.replicated import removal, supervisor
 from holdfast.storage_replication.shell.replicated.agent import Agent
@@ -19,6 +20,7 @@ from holdfast.storage_replication.shell.replicated.member_sync import MemberSync
 from holdfast.storage_replication.shell.replicated.set_changes import SetChanges
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
 from holdfast.storage_replication.shell.reports import Reports
+from holdfast.wire.volumes import VolumePulse
 from tests.support.lone_copy import Known, lone_place, lone_record
 from tests.support.nats import free_ports
 from tests.support.waiting import until
@@ -62,6 +64,17 @@ async def test_a_damaged_file_of_one_copy_ends_no_service(
         await until(lambda: bool(unable) or task.done(), what="it says what is wrong")
         assert not task.done()
         assert problem in paths.problem
+
+
+async def test_a_pulse_has_room_for_the_cause_and_the_cure_of_a_damaged_superblock(tmp_path):
+    where = place(tmp_path)
+    instance = where.make_instance()
+    (where.folder / SUPERBLOCK).write_bytes(b"\xff rotten")
+    async with supervised(where, instance) as (_, _, unable):
+        await until(lambda: bool(unable), what="it says what is wrong")
+    assert "superblock: its checksum is wrong" in unable[0]
+    assert unable[0].endswith("--overwrite")
+    assert len(unable[0]) <= dict(limits(VolumePulse))["problem"], unable[0]
 
 
 @contextmanager

@@ -11,8 +11,8 @@ NAME = "superblock"
 FORMAT = 1
 _MAGIC = b"holdfast-superblock"
 _CURE = (
-    "if it comes from a newer Holdfast, start that one; else take this member out of the volume, "
-    "move its folder away, and add it again with --overwrite, which gives it a fresh copy"
+    "unless a newer Holdfast wrote it, remove this member, move its folder away, "
+    "and add it with --overwrite"
 )
 
 

@@ -340,7 +340,7 @@ class Supervisor:
         return ""
 
     async def _connect(self, record: VolumeRecord) -> Client:
-        """To the one that runs, else to one that is started. Raises OSError, TimeoutError."""
+        """Connect to the data path, and start one if none runs. Raises OSError, TimeoutError."""
         try:
             return await Client.connect(self._copy.control_socket, self._on_message)
         except OSError as error:
@@ -360,7 +360,9 @@ class Supervisor:
                     await asyncio.sleep(POLL)
         finally:
             self._only_child_starts = False
-        raise OSError(f"{process.how()}: {last_line(log)}")
+        # A pulse has little room for this text, so the program and its folder are left out.
+        said = last_line(log).removeprefix("data_path: ").replace(f"{self._copy.folder}/", "")
+        raise OSError(f"{process.how()}: {said}")
 
     async def end_unheard(self) -> None:
         """A data path that runs and that this service does not hear: of a membership that is over,
