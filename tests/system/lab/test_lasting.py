@@ -83,12 +83,10 @@ def test_what_changes_after_protect_is_reported_and_jobs_follow(tmp_path):
         alpha.run(f"systemctl start {UNIT}")
         site.fill(1)
         said = site.protect(f"{UNIT} --data {DATA} --with {GIVEN_TIMER}", 0, "is protected")
-        assert f"the timer {TIMER} names" in " ".join(said.split())
+        assert f"timers that move with it: {GIVEN_TIMER}, {TIMER}" in " ".join(said.split())
         differences_are_reported(site)
 
         alpha.run(f"systemctl start {JOB}")
-        timer = re.search(r"\[[^\n]*\.dump\]\n[^`]*", PAGE)[0]
-        edit(site, f"cat >>\"$1\" <<'TOML'\n\n{timer}TOML")
         jobs_follow(site, alpha, beta)
         site.until("the periodic search", lambda: "/var/backups/postgresql/" in status(site))
         own = 'local_data = ["/var/backups/postgresql"]'
