@@ -114,8 +114,8 @@ class Shop(NamedTuple):
         """The owner, which writes, and the other one."""
         with self._explained():
             owner = self.cluster.until(all_well, "well on both hosts").groups[0].owner
-        assert owner is not None
-        self.ear.first(owner, "wrote", after=len(self.ear.told), within=60)
+            assert owner is not None
+            self.ear.first(owner, "wrote", after=len(self.ear.told), within=60)
         return (self.alpha, self.beta) if owner == "alpha" else (self.beta, self.alpha)
 
     def refusals(self) -> int:
