@@ -87,10 +87,12 @@ def test_what_changes_after_protect_is_reported_and_jobs_follow(tmp_path):
         differences_are_reported(site)
 
         alpha.run(f"systemctl start {JOB}")
+        # The doctor has just searched. The next search is due in an hour, or soon after an edit.
+        own = 'local_data = ["/var/backups/other"]'
+        edit(site, f"""sed -i '/^unit = "{UNIT}/a {own}' "$1" """)
         jobs_follow(site, alpha, beta)
         site.until("the periodic search", lambda: "/var/backups/postgresql/" in status(site))
-        own = 'local_data = ["/var/backups/postgresql"]'
-        edit(site, f"""sed -i '/^unit = "{UNIT}/a {own}' "$1" """)
+        edit(site, 'sed -i s,/var/backups/other,/var/backups/postgresql, "$1"')
         assert warnings(site, "try") == ""
 
         holdfast(site, f"switchover {GROUP}")
