@@ -26,6 +26,7 @@ from holdfast.storage_replication.engine.ports import (
     Settings,
     Thawed,
 )
+from tests.support.freezing import freeze
 from tests.support.nbd_client import Client
 from tests.support.replicated import MIB, PatientVolume, Volume, running
 from tests.support.slow_relay import SlowRelay
@@ -104,7 +105,7 @@ def test_a_member_that_stands_still_is_told_of_and_waited_for(tmp_path: Path) ->
             return primary.state is not None and primary.state.members["b"].silent > 0
 
         with volume.client() as client:
-            replica.send_signal(signal.SIGSTOP)
+            freeze(replica.process.pid)
             client.send_write(0, b"one")
             (told,) = primary.soon(MemberSilent)
             assert 1.5 <= told.seconds < 60

@@ -10,7 +10,6 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
 
-import psutil
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -24,6 +23,7 @@ from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck, TcpC
 from holdfast.local.listeners import Listener
 from holdfast.parsing.text import TextError
 from holdfast.structs import replace
+from tests.support.freezing import freeze
 from tests.support.nats import free_ports
 from tests.support.program import open_folder
 from tests.support.strained import observed, until_failed
@@ -64,9 +64,7 @@ async def server(log, ready, *command):
 
 
 async def times_out_while_stopped(check, process):
-    process.send_signal(signal.SIGSTOP)
-    threads = psutil.Process(process.pid).threads()
-    await until(lambda: {psutil.Process(one.id).status() for one in threads} == {"stopped"})
+    freeze(process.pid)
     result = await checks.run(replace(check, deadline=0.1))
     process.send_signal(signal.SIGCONT)
     assert (result.health, result.slow) == (Health.FAILED, True)

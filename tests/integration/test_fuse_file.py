@@ -3,7 +3,6 @@
 import contextlib
 import os
 import random
-import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -16,6 +15,7 @@ from holdfast.kinds.volume.attaching import attach, device
 from holdfast.kinds.volume.attaching.attachments import AttachmentStore
 from holdfast.nbd_protocol import FUSE_SOCKET, OPEN_ENDED
 from tests.support.data_path import DataPath, running
+from tests.support.freezing import freeze
 from tests.support.mounting import Mounted, cleared, need_mounts, own_link
 from tests.system.volumes.tools import DEADLINE, run
 
@@ -73,8 +73,7 @@ def test_an_open_ended_file_ends_with_its_volume(path):
 def test_a_flush_fails_if_the_data_path_dies_before_it_answers(path):
     with attached(path) as (known, fd), ThreadPoolExecutor() as threads:
         os.fsync(fd)
-        os.kill(path.pid, signal.SIGSTOP)
-        os.waitid(os.P_PID, path.pid, os.WSTOPPED)
+        freeze(path.pid)
         flush = threads.submit(os.fsync, fd)
         path.kill()
         assert isinstance(flush.exception(DEADLINE), OSError)

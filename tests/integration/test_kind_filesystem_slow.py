@@ -12,6 +12,7 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import action_time
 from holdfast.local.stopping import end
 from tests.integration.test_kind_filesystem_watched import GROUP, KNOWN
+from tests.support.freezing import freeze
 from tests.support.mounting import Mounted
 from tests.support.recovery_host import host
 from tests.support.slow_disk import slow_disk
@@ -92,7 +93,7 @@ async def test_a_stop_waits_for_an_unmount_that_writes(
 async def test_such_a_stop_fails_when_the_disk_hangs(disk, nats_server, make_bus, tmp_path):
     bus = await make_bus([nats_server])
     async with overdue_stop(disk, bus, nats_server, tmp_path) as (alpha, _):
-        disk.server.send_signal(signal.SIGSTOP)
+        freeze(disk.server.pid)
         assert (await alpha.done("stop", 1, "stop")).error
         disk.server.send_signal(signal.SIGCONT)
         await alpha.group("stopped")

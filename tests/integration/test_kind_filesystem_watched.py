@@ -20,6 +20,7 @@ from holdfast.local import mounts
 from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
 from tests.support.data_path import DataPath, running
+from tests.support.freezing import freeze
 from tests.support.loop_device import loop_device
 from tests.support.mounting import Mounted, cleared, need_mounts, own_link
 from tests.support.nats import NatsServer
@@ -192,7 +193,7 @@ async def test_a_stop_that_hangs_is_no_stop(
         async with host(bus, nats_server, folder, groups, profile="tolerant") as alpha:
             assert (await alpha.done("start", 1, "start")).error == ""
             (root / "new").write_text("not written out yet")
-            disk.send_signal(signal.SIGSTOP)
+            freeze(disk.pid)
             try:
                 reply = await alpha.done("stop", 1, "stop")
                 assert reply.error

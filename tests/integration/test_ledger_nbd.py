@@ -20,6 +20,7 @@ from holdfast.storage_replication.interfaces import Done
 from holdfast.storage_replication.nbd.options import Export
 from holdfast.storage_replication.nbd.server import Server
 from tests.support.data_path import DataPath, running
+from tests.support.freezing import freeze
 from tests.support.ledgers import ledger, refused_start
 from tests.support.memory_volume import MemoryVolume
 
@@ -134,7 +135,7 @@ def test_a_ledger_that_was_overtaken_unawares_writes_nothing(tmp_path: Path) -> 
 def test_a_data_path_that_says_nothing_is_trouble_until_it_answers(volume: DataPath) -> None:
     journal = opened(volume, 1)
     journal.append("a", "")
-    os.kill(volume.pid, signal.SIGSTOP)
+    freeze(volume.pid)
     with (
         patch.object(journal._log._device, "_seconds", 0.5),
         pytest.raises(UnavailableError, match="no answer"),

@@ -82,7 +82,7 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
     store = OwnershipStore(bus)
     revision = await _write(store, 1, 0)
     before = [await led(bus, name) for name in BUCKETS]
-    servers.send("gamma", signal.SIGSTOP)
+    servers.freeze("gamma")
     await servers.refused(bus)
     servers.send("gamma", signal.SIGCONT)
     await eventually(partial(servers.refused, bus), "one that misses an answer stays a member")
@@ -112,7 +112,7 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
 async def test_a_server_that_hangs_is_not_blamed_on_its_configuration(tmp_path, opened):
     servers = Servers(tmp_path, VOTERS, [])
     bus = await _started(servers, opened, servers.cluster)
-    servers.send("alpha", signal.SIGSTOP)
+    servers.freeze("alpha")
     with pytest.raises(BusUnavailable, match="no answer in time") as raised:
         await keepers(bus.servers[:1], servers.secrets / "alpha")
     assert "bus-config" not in str(raised.value)

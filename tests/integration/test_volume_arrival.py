@@ -14,6 +14,7 @@ from holdfast.nbd_protocol import Command
 from holdfast.storage_replication.shell.replicated import arrival
 from holdfast.structs import replace
 from holdfast.wire.volumes import NodeLease
+from tests.support.freezing import freeze
 from tests.support.nbd_client import Client, request
 from tests.support.volume_agents import BOOT, VOLUME, WITHIN, hosts
 from tests.support.waiting import until
@@ -158,7 +159,7 @@ async def test_a_copy_that_was_left_out_cuts_the_connection_without_its_service(
     client = await arrive(beta, 1, move)
     client.sock.sendall(request(Command.READ, 8192, 512))
     await beta.stop()
-    os.kill(beta.data_path, signal.SIGSTOP)
+    freeze(beta.data_path)
     try:
         await asyncio.to_thread(alpha.write, 8192, b"new")
     finally:

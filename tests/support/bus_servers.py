@@ -15,6 +15,7 @@ from holdfast.console.provision.credentials import initialise, read_register, re
 from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.preflight import find_nats_server
 from tests.support.cluster import eventually
+from tests.support.freezing import freeze
 from tests.support.nats import free_ports
 
 _numbers = count(1)
@@ -65,6 +66,9 @@ class Servers:
         if process := self._running.pop(place, None):
             process.kill()
             process.wait(10)
+
+    def freeze(self, place):
+        freeze(self._running[place].pid)
 
     def send(self, place, number):
         self._running[place].send_signal(number)

@@ -18,6 +18,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.freezing import freeze
+
 READY_WITHIN = 60.0
 _PORTS = range(20000, 32000)
 _NEXT_PORT = Path(tempfile.gettempdir()) / f"holdfast-test-ports-{os.getuid()}"
@@ -113,9 +115,8 @@ class NatsServer:
 
     def freeze(self) -> None:
         """Stop it: its connections stay open and nothing answers. Returns once it stands still."""
-        self._signal(signal.SIGSTOP)
         assert self._process is not None
-        os.waitid(os.P_PID, self._process.pid, os.WSTOPPED | os.WNOWAIT)
+        freeze(self._process.pid)
 
     def thaw(self) -> None:
         """Let it go on where it was frozen."""

@@ -1,0 +1,31 @@
+"""Stopping a process for a test that relies on its silence."""
+
+import os
+import signal
+from pathlib import Path
+
+from tests.support.waiting import POLL, wait_for
+
+STOPS_WITHIN = 60.0
+
+
+def freeze(pid):
+    """Send SIGSTOP to a process, and return once all of its threads have stopped.
+
+    The kernel hands the signal to one thread. Until that thread gets a processor, the others go on
+    answering requests, which on a busy machine is long enough for a whole exchange.
+    """
+    os.kill(pid, signal.SIGSTOP)
+    wait_for(lambda: _all_stopped(pid), f"process {pid} has stopped", STOPS_WITHIN, every=POLL)
+
+
+def _all_stopped(pid):
+    return all(_stopped(thread) for thread in Path(f"/proc/{pid}/task").iterdir())
+
+
+def _stopped(thread):
+    try:
+        state = (thread / "stat").read_text().rpartition(")")[2].split()[0]
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+    return state in "TZX"
