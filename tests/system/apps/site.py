@@ -20,7 +20,7 @@ from tests.support.deployed_site import DeployedSite
 from tests.system.apps import manual, mirror, power, software
 from tests.system.apps.host import DebianHost
 from tests.system.lab.machines import LAN, OBSERVER, machines
-from tests.system.whole import image, processors
+from tests.system.whole import image
 from tests.system.whole.machine import WholeMachine
 
 _PROGRAMS = {
@@ -103,8 +103,6 @@ def opened(
         stack.enter_context(power.switch(site.hosts, site.switched_off.append))
         stack.enter_context(mirror.proxy(base))
         stack.enter_context(site.in_use())
-        if WHOLE:
-            stack.enter_context(processors.balanced(site.hosts, site.witness))
         site.on_each(lambda one: one.new_disk(base), places)
         site.on_each(kind.boot, places)
         yield site

@@ -43,16 +43,6 @@ class WholeMachine(DebianSystem):
         self._console = folder / f"{name}.console"
         self._paused_for = self._room / "paused"
         self._switch = threading.RLock()
-        # The kernel and its processes take turns, which is twice as fast on one processor.
-        processors = sorted(os.sched_getaffinity(0))
-        self.processor = processors[octet % len(processors)]
-        """The processor on which the machine boots."""
-
-    @property
-    def pid(self) -> int | None:
-        """The number of the kernel's process and session, or None while the power is cut."""
-        process = self._process
-        return process.pid if process else None
 
     @property
     def powered(self) -> bool:
@@ -143,7 +133,9 @@ class WholeMachine(DebianSystem):
             return read_journal(root)
 
     def _switch_on(self) -> None:
-        argv = ["taskset", "--cpu-list", str(self.processor)]
+        # The kernel and its processes take turns, which is twice as fast on one processor.
+        processors = sorted(os.sched_getaffinity(0))
+        argv = ["taskset", "--cpu-list", str(processors[self.octet % len(processors)])]
         niceness = WITNESS_NICENESS if self.name == "witness" else 0
         argv += ["nice", f"--adjustment={niceness}"]
         argv += ["env", f"LD_PRELOAD={_paused_clock()}", f"PAUSED_FOR={self._paused_for}"]
