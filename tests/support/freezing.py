@@ -2,11 +2,12 @@
 
 import os
 import signal
-from pathlib import Path
 
+from holdfast.local import proctable
 from tests.support.waiting import POLL, wait_for
 
 STOPS_WITHIN = 60.0
+_STOPPED = (b"T", b"Z", b"X", b"")  # a thread that has ended has no state
 
 
 def freeze(pid):
@@ -20,12 +21,4 @@ def freeze(pid):
 
 
 def _all_stopped(pid):
-    return all(_stopped(thread) for thread in Path(f"/proc/{pid}/task").iterdir())
-
-
-def _stopped(thread):
-    try:
-        state = (thread / "stat").read_text().rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
-        return True
-    return state in "TZX"
+    return all(proctable.thread_state(pid, thread) in _STOPPED for thread in proctable.threads(pid))

@@ -3,7 +3,7 @@
 import asyncio
 import signal
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
@@ -78,7 +78,7 @@ async def test_survivors_elect_before_their_own_time_out_and_no_write_is_lost(
         store = OwnershipStore(cluster.buses[by])
         revision = await written(store, OwnershipRecord(group="g", epoch=epoch), revision)
         began = clock.monotonic()
-        cluster.servers.send(lost, signal.SIGSTOP)
+        cluster.servers.freeze(lost)
         await cluster.replace(lost, by)
         revision = await written(store, OwnershipRecord(group="g", epoch=epoch + 1), revision)
         if clock.monotonic() - began < NEVER_BEFORE:
@@ -96,9 +96,7 @@ async def test_a_write_that_went_to_the_lost_leader_ends_with_the_election(
     by = next(place for place in PLACES if place != lost)
     store, record = OwnershipStore(cluster.buses[by]), OwnershipRecord(group="g")
     revision = await written(store, record, 0)
-    cluster.servers.send(lost, signal.SIGSTOP)
-    with suppress(BusTimeout):  # the server may have stopped only after its answer
-        revision = await store.compare_and_set(record, revision, timeout=0.2)
+    cluster.servers.freeze(lost)
     writing = asyncio.create_task(store.compare_and_set(record, revision, timeout=600.0))
     await cluster.replace(lost, by)
     (ended,) = await asyncio.gather(writing, return_exceptions=True)
@@ -119,7 +117,7 @@ async def test_nothing_is_called_against_a_server_that_answers_or_in_an_unknown_
     await eventually(left_alone, "a leader that answers is left alone")
     monkeypatch.setattr(elections, "ANSWER_WITHIN", 0.5)
     monkeypatch.setattr(elections, "KNOWN_VERSIONS", ("1.0.",))
-    cluster.servers.send(lost, signal.SIGSTOP)
+    cluster.servers.freeze(lost)
     assert not await cluster.replace(lost, by)
 
 
