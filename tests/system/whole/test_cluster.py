@@ -218,7 +218,9 @@ def test_dead_storage_is_named_and_mounted_again(cluster, part):
         cluster.healthy()
     causes = [found["cause"] for found in cluster.since(before, "cause_diagnosed")]
     restarted = [found["resource"] for found in cluster.since(before, "recovery_started")]
-    assert (causes, restarted, cluster.owner) == (["filesystem_failed"], ["filesystem"], owner)
+    assert (causes[0], restarted, cluster.owner) == ("filesystem_failed", ["filesystem"], owner)
+    # After its start, the database can really wait for the only processor. README.md says why.
+    assert set(causes[1:]) <= {"noisy_neighbour"}
     assert "kernel-nbd" not in cluster.site.holdfast("status")
 
 
