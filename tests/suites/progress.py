@@ -43,10 +43,17 @@ class Recorder:
         self._note_skip(report)
         if report.failed:
             self._append("failures", f"=== {report.nodeid}\n{report.longreprtext}")
+            self._withdraw_pass(report.nodeid)
         elif report.passed and report.when == "call":
             self._called.add(report.nodeid)
         elif report.passed and report.when == "teardown" and report.nodeid in self._called:
             self._append("passed", report.nodeid)
+
+    def _withdraw_pass(self, nodeid):
+        """Take a test off the list of those that have passed, since its repetition has failed."""
+        file = self._folder / "passed"
+        passed = file.read_text("utf-8").splitlines()
+        file.write_text("".join(f"{test}\n" for test in passed if test != nodeid), "utf-8")
 
     def _note_skip(self, report):
         if report.skipped and not hasattr(report, "wasxfail"):

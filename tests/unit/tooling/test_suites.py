@@ -116,6 +116,26 @@ def test_earlier(cluster, tmp_path):
     assert suites("tests")[::2] == (0, [*repeated, "two"])
 
 
+SHARING = """
+@pytest.fixture(scope="module")
+def cluster(): ...
+
+def test_shared(cluster):
+    with open("ran", "a") as file:
+        print("shared", file=file)
+    assert not os.environ.get("BROKEN")
+"""
+
+
+@pytest.mark.slow
+def test_a_test_that_fails_when_it_is_repeated_no_longer_counts_as_passed(suites):
+    Path("test_it.py").write_text(TESTS + SHARING)
+    commit()
+    assert suites("tests", two="unclean")[::2] == (1, ["first", "one", "two", "shared"])
+    assert suites("tests", BROKEN="yes")[::2] == (1, ["two", "shared"])
+    assert suites("tests")[::2] == (0, ["shared"])
+
+
 @pytest.mark.slow
 def test_a_pass_counts_only_for_its_commit_and_settings(suites):
     assert suites("shell", WORD="other")[::2] == (0, ["other"])
