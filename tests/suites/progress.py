@@ -65,8 +65,11 @@ class Recorder:
 
 
 def _may_be_built_on(item):
-    """Return whether a test has no parameters, and shares one of our fixtures with others."""
-    if hasattr(item, "callspec"):
+    """Return whether a test shares one of our fixtures with others, which may rely on its work.
+
+    No test relies on one that has parameters, or the marker `independent`.
+    """
+    if hasattr(item, "callspec") or item.get_closest_marker("independent"):
         return False
     used = [definitions[-1] for definitions in item._fixtureinfo.name2fixturedefs.values()]
     # The fixtures of plugins, such as `tmp_path_factory`, belong to no file or folder.

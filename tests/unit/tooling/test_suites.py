@@ -137,6 +137,14 @@ def test_a_test_that_fails_when_it_is_repeated_no_longer_counts_as_passed(suites
 
 
 @pytest.mark.slow
+def test_an_independent_test_is_not_repeated_although_it_shares_a_fixture(suites):
+    Path("test_it.py").write_text(TESTS + SHARING + "pytestmark = pytest.mark.independent")
+    commit()
+    assert suites("tests", two="unclean")[::2] == (1, ["first", "one", "two", "shared"])
+    assert suites("tests")[::2] == (0, ["two"])
+
+
+@pytest.mark.slow
 def test_a_pass_counts_only_for_its_commit_and_settings(suites):
     assert suites("shell", WORD="other")[::2] == (0, ["other"])
     assert "passed" not in suites()[1]
