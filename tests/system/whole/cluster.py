@@ -145,12 +145,20 @@ class Cluster(Scenario):
         return self.owner.run(f"cat /var/log/postgresql/{GROUP}.log")
 
     @contextlib.contextmanager
-    def undisturbed(self, name: str) -> Iterator[None]:
-        """A step in which Holdfast restarts, moves, fences and drops nothing."""
+    def undisturbed(self, name: str, *, may_stall: bool = False) -> Iterator[None]:
+        """Run a step in which Holdfast restarts, moves, fences and drops nothing.
+
+        With `may_stall`, a fence device may be asked for a host's status, which switches nothing.
+        """
 
         def actions() -> set[str]:
-            lines = self.site.holdfast("events --since all").splitlines()
-            return set(filter(ACTIONS.search, lines))
+            found = set()
+            for event in self.events():
+                kind, data = event["type"].split(".")[1], event["data"]
+                question = kind.startswith("fence_") and data.get("action") == "status"
+                if ACTIONS.search(f" {kind} ") and not (may_stall and question):
+                    found.add(f"{event['time']} {kind} {data}")
+            return found
 
         before, started = actions(), self.database_started()
         with self.step(name):

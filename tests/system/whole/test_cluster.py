@@ -190,8 +190,8 @@ def test_the_volume_bears_what_the_plain_disk_bears(cluster, program):
 
 
 def test_the_owner_runs_out_of_memory(cluster):
-    """Programs take memory until the kernel kills one of them."""
-    with cluster.undisturbed("memory pressure"):
+    """Programs take memory until the kernel kills one of them. Pulses can be late before that."""
+    with cluster.undisturbed("memory pressure", may_stall=True):
         cluster.type(EXHAUST_MEMORY, cluster.owner)
     assert "Out of memory: Killed process" in cluster.owner.console
 
