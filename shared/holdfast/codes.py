@@ -22,6 +22,8 @@ class Stays(Enum):
 
 
 _OLD, _ALWAYS = Stays.FOR_OLD_PEERS, Stays.ALWAYS
+NO_PHRASE = "(?!)"
+"""The pattern of a code that is always sent in a field. It matches no text."""
 
 
 class Code(StrEnum):
@@ -30,8 +32,8 @@ class Code(StrEnum):
     phrase: re.Pattern[str]
     stays: Stays
 
-    def __new__(cls, value: str, stays: Stays, phrase: str) -> Self:
-        """Return the member for one row of the table."""
+    def __new__(cls, value: str, stays: Stays = _OLD, phrase: str = NO_PHRASE) -> Self:
+        """Return the member for one row of the table. A new code needs only its value."""
         member = str.__new__(cls, value)
         member._value_, member.stays, member.phrase = value, stays, re.compile(phrase)
         return member

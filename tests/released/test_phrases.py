@@ -13,7 +13,7 @@ from xml.etree import ElementTree
 import pytest
 from msgspec import UNSET
 
-from holdfast.codes import Code
+from holdfast.codes import NO_PHRASE, Code
 from holdfast.console.restore import plan
 from holdfast.failover_decider.core.messages import GroupAsked
 from holdfast.failover_decider.status.reply import status
@@ -46,7 +46,8 @@ SENDERS = {
     Code.UNIT_DATA_STAYS: "kinds.adoptable",
 }
 """The module that writes the text of each code that is not made by a call of `Coded`."""
-each_code = pytest.mark.parametrize("code", Code)
+PHRASED = [code for code in Code if code.phrase.pattern != NO_PHRASE]
+each_code = pytest.mark.parametrize("code", PHRASED)
 
 
 def understood(code: Code, text: str) -> bool:
@@ -109,11 +110,11 @@ def coded() -> list[tuple[Code, str]]:
         for file in package.rglob("*.py"):
             if "Coded(" in file.read_text():
                 found += coded_texts(".".join(file.relative_to(package).with_suffix("").parts))
-    return found
+    return [(code, text) for code, text in found if code in PHRASED]
 
 
 def test_the_copied_phrases_are_in_the_released_source():
-    assert set(RELEASED) == set(Code)
+    assert set(RELEASED) == set(PHRASED)
     git = ["git", "-C", str(ROOT)]
     if subprocess.run([*git, "cat-file", "-e", COMMIT], capture_output=True).returncode:
         pytest.skip("this checkout has no history")
@@ -141,7 +142,7 @@ def test_each_other_sender_keeps_its_phrase(code, sender):
 
 def test_each_code_has_a_sender_that_is_tested(coded):
     played_below = {Code.STOPPED_FOR_RESTORE, Code.UNPROTECTED, Code.DOMAIN_DIFFERS}
-    assert {code for code, _ in coded} | set(SENDERS) | played_below == set(Code)
+    assert {code for code, _ in coded} | set(SENDERS) | played_below == set(PHRASED)
 
 
 def test_the_leader_passes_on_the_note_of_a_restore():

@@ -25,6 +25,7 @@ RELEASED = {
     "0.8.3": "353d7c8e",
     "0.8.4": "1521b4b1",
     "1.0.0": "239e8530",
+    "1.1.0": "bae6ba08",
 }
 """The commit of each version that a year can begin with, the oldest first."""
 _EXTRAS = "[host,web]"
