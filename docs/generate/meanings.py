@@ -244,7 +244,8 @@ MEANINGS: dict[str, dict[str, str]] = {
     "HttpCheck": {
         "url": "may include credentials for Basic authentication: `http://user:password@host/`",
         "status": 'accepted status codes and ranges, such as `[200, "401-403"]`; default '
-        '`["200-399"]`. Redirects are not followed',
+        '`["200-399"]`. The range `"501-599"` causes no restart, but '
+        "[is reported](resources.md#server-errors). Redirects are not followed",
         "contains": "text that the first 64 KiB of the body must contain",
         "ca_file": "PEM file with the CAs to trust instead of the system's, on every node",
         "verify": "`false`: the server's certificate is not verified",

@@ -28,7 +28,7 @@ class Effect:
     notified_after: float = 15.0
     """Seconds for which the state must last before people hear of it."""
     failed_after: float | None = None
-    """The same for `failed`, if that is sooner."""
+    """The same for `failed`, if that differs."""
     critical: tuple[str, ...] = ()
     explanatory: bool = False
     """The probe looks for causes in a machine or a guest, and not whether a service works."""
@@ -43,6 +43,7 @@ _RESOURCE = Effect(name="resource", of_resource=True, notified=("degraded", "unk
     stops_rollout=_BAD,  # a check that cannot tell may need a key of the next version
     exemption="the restart is notified, or the diagnosis that withholds it")
 _FILESYSTEM = replace(_RESOURCE, name="filesystem", stops_rollout=_FAILED)
+_UNSERVED = Effect(name="unserved", of_resource=True, stops_rollout=(), notified_after=5.0)
 _PAUSE = Effect(name="pause", fails_status=(), stops_rollout=(),
     notified=_BAD, notified_after=300.0)
 _LEFT_DOWN = Effect(name="left-down", stops_rollout=(), critical=_BAD)
@@ -73,7 +74,7 @@ _RISK = Effect(name="risk", fails_status=_BAD, stops_rollout=(), notified=_BAD)
 _STANDBY = Effect(name="standby", fails_status=(), stops_rollout=(), notified=_BAD,
     failed_after=20.0, notified_after=120.0)  # a standby is not ready while its group is set up
 _INSTANCE = Effect(name="instance", fails_status=("degraded",), stops_rollout=(), notified=_BAD,
-    notified_after=20.0)  # `failed` fails `status` only if no standby is left
+    notified_after=8.0, failed_after=20.0)  # `failed` fails `status` only if no standby is left
 _DIFFERENCE = Effect(name="difference", fails_status=(), stops_rollout=(), notified=_BAD,
     notified_after=3600.0)  # hosts are upgraded and configured one after another
 _REHEARSAL = Effect(name="rehearsal", fails_status=(), stops_rollout=(), notified=_BAD)
@@ -126,6 +127,8 @@ class ProbeName(StrEnum):
         "A connection opens, for the `tcp` check at position n of `checks`.")
     HTTP = ("http-<n>", "application", "monitor", _RESOURCE,
         "A GET is answered as expected, for the `http` check at position n of `checks`.")
+    SERVER_ERRORS = ("server-errors-<n>", "application", "monitor", _UNSERVED,
+        "The `http` check at position n of `checks` does not keep getting a status above 500.")
     COMMAND = ("command-<n>", "application", "monitor", _RESOURCE,
         "A program exits with 0, for the `command` check at position n of `checks`.")
     POSTGRESQL = ("postgresql-<n>", "application", "monitor", _RESOURCE,

@@ -16,7 +16,7 @@ from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
 from holdfast.kinds.ocf import times
 from holdfast.kinds.systemd import packages
-from holdfast.local import boot, machine
+from holdfast.local import boot, machine, ticks
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.migrations import Migrations
@@ -41,6 +41,8 @@ from holdfast.wire.observations import ObservationsReply, ObservationsRequest
 
 MAX_UNSPOOLED = 1024
 """Events kept in memory while the disk takes none; beyond, the oldest is given up, and logged."""
+NEW_CHECKS_EVERY = 10.0
+"""Seconds between the trials of a new check that the running resource has not passed yet."""
 _log = logging.getLogger("holdfast.monitor")
 
 
@@ -74,7 +76,7 @@ class Monitor:
         peers = [node for node in rt.cluster.nodes if node != rt.place]
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
         self._started = StartedSections(rt.state, rt.boot, rt.place)
-        self._ask_agents = asyncio.Event()
+        self._ask_agents, self._try_checks = asyncio.Event(), asyncio.Event()
         self._probed: dict[str, Resource | None] = {}
         """By entity, the section from which the probes of a resource were made."""
         self._strains = Strains(rt.place)
@@ -91,6 +93,7 @@ class Monitor:
         rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
         asking = times.keep_learning(lambda: rt.cluster, rt.place, self._ask_agents, self._retime)
         rt.spawn(asking, "times of agents")
+        rt.spawn(self._adopt_checks(), "new checks")
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
         self._of_host: list[asyncio.Task[None]] = []
         self._start_host_probes()
@@ -133,7 +136,7 @@ class Monitor:
         return times.timed(self._started.section(cluster, watched))
 
     def _retime(self) -> None:
-        """Make new probes for the resources whose agents advertise other times now."""
+        """Make new probes for the resources that have other checks or agents' times now."""
         running = {_entity(one): one for one in self._supervisor.watched()}
         self._look_anew(
             {
@@ -143,11 +146,24 @@ class Monitor:
             }
         )
 
+    async def _adopt_checks(self) -> None:
+        """Let the checks that were added to running resources count, once they pass."""
+        while True:
+            await self._try_checks.wait()
+            self._try_checks.clear()
+            cluster, running = self._rt.cluster, self._supervisor.watched()
+            settled = [await self._started.adopt_checks(cluster, watched) for watched in running]
+            self._retime()
+            if not all(settled):
+                await ticks.wait(self._try_checks, NEW_CHECKS_EVERY)
+                self._try_checks.set()
+
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""
         old, new, section = self._cluster, self._rt.cluster, self._section
         self._cluster = new
         self._ask_agents.set()
+        self._try_checks.set()
         running = self._supervisor.watched()
         changed = {
             _entity(one) for one in running if not same(section(old, one), section(new, one))
@@ -279,6 +295,8 @@ class Monitor:
         self._migrations.watch(watch.migrating or {}, clock.monotonic())
         self._strains.watch(watch)
         self._started.note(self._rt.cluster, watch.resources)
+        if not self._supervisor.observes(watch.resources):
+            self._try_checks.set()  # the file may have changed while the monitor was down
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)
         return Acknowledged(ok=True)

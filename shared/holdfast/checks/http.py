@@ -89,9 +89,16 @@ async def _ask(
         if status in _REFUSALS and not check.accepts(status):
             why = f"{where} refuses the check with status {status}: {_REFUSALS[status]}"
             return inconclusive(why, answered=True)
+    reason = f"{where}: {problem or f'status {status}'}"
+    if server_error := not problem and check.reports(status):
+        reason += (
+            ": repair the application or the server behind it. If that answer is intended, add "
+            f"{status} to the check's `status`"
+        )
     return CheckResult(
         ok=not problem,
-        reason=f"{where}: {problem or f'status {status}'}",
+        server_error=server_error,
+        reason=reason,
         measurements={"status": float(status), "answer_seconds": clock.monotonic() - started},
     )
 

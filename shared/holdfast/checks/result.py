@@ -11,6 +11,8 @@ from holdfast.parsing.text import printable
 from holdfast.structs import replace
 
 INCONCLUSIVE = "could not tell"
+LEAST_SERVER_ERRORS = 2
+"""Server errors in a row that are reported, even if the check's `failures` is lower."""
 _OF_THE_CHECKER = {
     *(errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN),
     *(errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EACCES, errno.EPERM),
@@ -33,6 +35,8 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     busy: bool = False
     """The server says that it must first finish some work, which a restart would undo. Such a
     failure is also `slow`."""
+    server_error: bool = False
+    """The check has passed, so nothing is restarted, but the server answers with an error."""
 
     @property
     def health(self) -> Health:
@@ -56,7 +60,7 @@ def despite(doubts: Sequence[str], result: CheckResult) -> CheckResult:
     if not doubts or result.unknown:
         return result
     why = "; ".join(doubts)
-    if result.ok:
+    if result.ok and not result.server_error:
         found = inconclusive(f"the server answers, but {why}", answered=True)
         return replace(found, measurements=result.measurements)
     return replace(result, reason=printable(f"{result.reason}; besides, {why}"))

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 _Status = Annotated[int, Meta(ge=100, le=599)]
 _Statuses = Annotated[str, Meta(pattern=r"^[1-5][0-9]{2}(-[1-5][0-9]{2})?$", max_length=7)]
+SERVER_ERRORS = "501-599"
+"""As an entry of an HTTP check's `status`, these errors cause no restart, but are reported."""
 
 
 class KindSection(Section, frozen=True, kw_only=True, tag_field="kind"):
@@ -139,7 +141,14 @@ class HttpCheck(KindSection, frozen=True, kw_only=True, tag="http"):
 
     def accepts(self, status: int) -> bool:
         """Whether `status` lists this code, or a range with it."""
-        return any(int(str(one)[:3]) <= status <= int(str(one)[-3:]) for one in self.status)
+        return bool(self._entries_with(status))
+
+    def reports(self, status: int) -> bool:
+        """Return whether the code is accepted only as a server error that no restart cures."""
+        return self._entries_with(status) == {SERVER_ERRORS}
+
+    def _entries_with(self, status: int) -> set[str]:
+        return {one for one in map(str, self.status) if int(one[:3]) <= status <= int(one[-3:])}
 
 
 class CommandCheck(KindSection, frozen=True, kw_only=True, tag="command"):

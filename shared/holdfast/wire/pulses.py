@@ -90,7 +90,7 @@ class Instance(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     """A node's own instance of the service that a group follows."""
 
     state: Health
-    """`unknown` before its first result, and `degraded` if a check cannot tell."""
+    """`unknown` before its first result, and `degraded` if a check cannot tell or gets errors."""
     reason: Annotated[str, prose(200)] = ""
     since: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")] = 0.0
     event: EventId | None = None

@@ -201,3 +201,14 @@ def test_systemd_s_signals_tell_why_a_unit_has_ended(signals, ending, crashes):
             state = "activating" if sub == "auto-restart" else sub
             course.hear({"ActiveState": state, "SubState": sub, "Job": job})
     assert (course.ending, course.take_crashes()) == (ending, crashes)
+
+
+def test_server_errors_wait_for_a_restart_by_others_and_leave_the_next_one_excused(wiki):
+    for _ in range(2):
+        wiki.pause("web", PausedBy.ORDER)
+        wiki.sees("web/http-0", FAILED)
+        wiki.sees("web/server-errors-0", DEGRADED)
+        assert wiki.bad == {"web/paused": DEGRADED}
+        wiki.all_pass()
+        assert wiki.bad == {"web/server-errors-0": DEGRADED}
+        wiki.sees("web/server-errors-0", OK)

@@ -171,6 +171,8 @@ class Pauses:
             seen.state is Health.OK and (at > pause.up_since or not _is_check(subject))
             for subject, (seen, at) in self._latest.items()
             if subject.entity in awaited and subject.probe not in _BELOW_SERVICES
+            # The check has passed despite them, and whoever repairs them may restart it again.
+            if ProbeName.family_of(subject.probe) is not ProbeName.SERVER_ERRORS
         )
 
     def _withholds(self, seen: Observation, now: float) -> bool:

@@ -2,8 +2,9 @@
 
 If the cluster file now names another program, port or address, the new checks would fail the old
 process, and recovery would restart a healthy resource. So they wait for its next start. Only
-intervals, deadlines and failure counts change at once. The sections are stored on disk, because a
-restarted monitor knows only the new file.
+intervals, deadlines and failure counts change at once. If only checks were added or edited, they
+count as soon as they pass. The sections are stored on disk, because a restarted monitor knows only
+the new file.
 """
 
 import logging
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast import checks
 from holdfast.config.addressing import resources_on
 from holdfast.config.comparison import same
 from holdfast.config.model import ClusterFile, CommandResource, Resource
@@ -67,6 +69,27 @@ class StartedSections:
             if filed is not None and same(_without_timing(filed), _without_timing(started))
             else started
         )
+
+    async def adopt_checks(self, cluster: ClusterFile, watched: WatchedResource) -> bool:
+        """Take over added and edited checks if they pass. Return whether none is left to try."""
+        filed, started = _filed(cluster, watched, self._node), self._known.get(_start(watched))
+        if filed is None or started is None:
+            return True
+        old, new = checks.active(_without_timing(started)), checks.active(filed)
+        changed = [check for name, check in new.items() if _check(check) != old.get(name)]
+        others = _without_timing(msgspec.structs.replace(filed, checks=started.checks))
+        if not changed or old.keys() - new.keys() or not same(others, _without_timing(started)):
+            return True
+        setting = checks.Setting.of(
+            filed, watched.group, watched.resource, watched.epoch, self._node
+        )
+        for check in changed:
+            if not (await checks.run(check, setting)).alive:
+                return False
+        if self._known.get(_start(watched)) is started:
+            self._known[_start(watched)] = filed
+            self._store()
+        return True
 
     def note(self, cluster: ClusterFile, running: Collection[WatchedResource]) -> None:
         """Remember the sections of those that are new, with one write for all."""

@@ -150,8 +150,9 @@ def _removed_part(fault: Fault, cluster: ClusterFile) -> str | None:
     resource = cluster.groups[fault.group].resources.get(name)
     if resource is None:
         return f"{fault.group}/{name}"
-    if fault.probe.startswith(CHECK_PROBES) and fault.probe not in checks.active(resource):
-        return f"the check {fault.probe} of {fault.group}/{name}"
+    check = fault.probe.replace(ProbeName.SERVER_ERRORS.prefix, ProbeName.HTTP.prefix)
+    if check.startswith(CHECK_PROBES) and check not in checks.active(resource):
+        return f"the check {check} of {fault.group}/{name}"
     return None
 
 

@@ -21,7 +21,7 @@ UNSURE = 120.0
 """A probe that cannot tell, which passes while a group is set up."""
 REBOOT = 600.0
 """A host or a service that was stopped in order."""
-_OF_A_GROUP_ON_A_NODE = (*OF_A_STANDBY, ProbeName.LOCAL_DATA)
+_OF_A_GROUP_ON_A_NODE = (*OF_A_STANDBY, ProbeName.LOCAL_DATA, ProbeName.SERVER_ERRORS)
 
 
 def host(step: Step, data: NodeState) -> None:

@@ -55,7 +55,7 @@ def refusal_is_over(state: State, view: GroupView, now: float) -> bool:
 
 
 def status_signals(state: State, node: NodeView, now: float) -> list[SignalSummary]:
-    """Return a signal for each instance of a node that cannot be checked, for `status`."""
+    """Return a signal for each degraded instance of a node, for `status`."""
     return [
         SignalSummary(
             entity=group_entity(report.group),

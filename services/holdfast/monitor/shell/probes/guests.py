@@ -200,6 +200,9 @@ class GuestCheck:
                 guest.watcher.checks.pop(self._name, None)
 
     def _seen(self, seen: Observation) -> None:
+        if seen.subject != self.subject:  # server errors, which say that the guest is alive
+            self.report(seen)
+            return
         if seen.state is Health.OK:
             self.found = Check(passed_at=clock.monotonic())
         elif seen.state is Health.FAILED and self.found.failing_since is None:

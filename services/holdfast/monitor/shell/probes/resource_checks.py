@@ -5,12 +5,14 @@ from collections.abc import Awaitable, Callable
 
 from holdfast import checks, clock
 from holdfast.checks.probe import Own
-from holdfast.checks.result import INCONCLUSIVE, CheckResult
+from holdfast.checks.result import INCONCLUSIVE, LEAST_SERVER_ERRORS, CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Watcher
+from holdfast.kinds.section import HttpCheck
 from holdfast.local import ticks
-from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 
 MIN_PAUSE = 0.05
@@ -42,7 +44,7 @@ class CheckProbe:
 
     async def run(self, report: Report) -> None:
         """Check, report, wait for the rest of the interval."""
-        check = self._check
+        check, served = self._check, False
         while True:
             started = clock.monotonic()
             result = await self._sampled(
@@ -52,8 +54,21 @@ class CheckProbe:
                 result.health, result.reason, result.measurements, failures=check.failures
             )
             report(replace(seen, slow=result.slow))
+            if isinstance(check, HttpCheck) and result.alive:
+                if result.server_error or not served:
+                    report(self._server_errors(result))
+                served = not result.server_error
             took = clock.monotonic() - started
             await asyncio.sleep(max(MIN_PAUSE, ticks.within(check.interval - took)))
+
+    def _server_errors(self, result: CheckResult) -> Observation:
+        """Return the observation of a probe of its own, whose signal restarts nothing."""
+        position = self.subject.probe.rpartition("-")[2]
+        subject = replace(self.subject, probe=ProbeName.SERVER_ERRORS.of(position))
+        if not result.server_error:
+            return replace(subject.seen(Health.OK, result.reason), last=True)
+        failures = max(LEAST_SERVER_ERRORS, self._check.failures)
+        return subject.seen(Health.DEGRADED, result.reason, result.measurements, failures=failures)
 
 
 class OwnProbe:

@@ -15,6 +15,7 @@ from pathlib import Path
 from msgspec import UNSET, UnsetType
 
 from holdfast import checks, clock
+from holdfast.checks.result import LEAST_SERVER_ERRORS
 from holdfast.config.following import unit_of
 from holdfast.events import Draft, Health
 from holdfast.kinds.base import ActionFailed
@@ -112,7 +113,11 @@ async def _repeat(check: checks.ActiveCheck, setting: checks.Setting, note: Note
     while True:
         began = clock.monotonic()
         result = await checks.run(check, setting)
-        note(Health.OK if result.alive else result.health, result.reason, check.failures)
+        if result.server_error:
+            # The address stays: the instances usually share the server that has failed.
+            note(Health.DEGRADED, result.reason, max(LEAST_SERVER_ERRORS, check.failures))
+        else:
+            note(Health.OK if result.alive else result.health, result.reason, check.failures)
         took = clock.monotonic() - began
         await asyncio.sleep(max(SHORTEST_PAUSE, ticks.within(check.interval - took)))
 
