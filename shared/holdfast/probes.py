@@ -289,6 +289,10 @@ class ProbeName(StrEnum):
         "The pulses of the monitor arrive from a live node.")
     SERVICE = ("service", "application", "monitor", _LATENT,
         "The node's recovery and storage_replication run.")
+    WATCHING = ("watching", "application", "monitor", _LATENT,
+        "The monitor gets the list of running resources from recovery, and so watches them.")
+    MESSAGES = ("messages", "application", "monitor failover_decider", _LATENT,
+        "No service of the place has failed to send, read or handle a message in the last minute.")
     FILES = ("files", "application", "monitor failover_decider", _LATENT,
         "The place has its keys and its Python, and Holdfast's folders take new files.")
     REBOOT = ("reboot", "application", "monitor failover_decider", _LATENT,

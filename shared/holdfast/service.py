@@ -22,6 +22,7 @@ from holdfast.bus import own_server
 from holdfast.bus.bus import Bus
 from holdfast.bus.credentials import bus_of, path_of, server_places
 from holdfast.bus.decoding import Rejects
+from holdfast.bus.losses import Losses
 from holdfast.bus.paths import Paths
 from holdfast.codes import Code
 from holdfast.config import ClusterFile
@@ -121,7 +122,7 @@ class Runtime:
         )
         if self.telemetry:
             self.telemetry.gauge("holdfast.spool.depth", "{event}", lambda: self.outbox.depth)
-        self.rejects = Rejects(self._report)
+        self.rejects = Rejects(self._report, Losses(self.home.state, self.service).note)
         self.bus.reject = self.rejects.reject
         self.bus.on_fault = self.fail
         self.failure: BaseException | None = None

@@ -1,7 +1,9 @@
 """The bus against real servers: what it delivers, refuses, and never delivers late."""
 
 import asyncio
+import gzip
 from collections.abc import Callable
+from secrets import token_hex
 
 import msgspec
 import pytest
@@ -14,8 +16,10 @@ from holdfast.bus.bus import (
     BusTimeout,
     BusUnavailable,
     MessageTooLarge,
+    RequestFailed,
 )
-from holdfast.wire import Acknowledged, LeaseReply, LeaseTerm, MonitorPulse, Release, Vote
+from holdfast.errors import HoldfastError
+from holdfast.wire import Acknowledged, LeaseReply, MonitorPulse, Release
 from tests.support.buses import MakeBus
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.waiting import until
@@ -145,6 +149,9 @@ async def test_bad_messages_change_nothing_and_are_told_apart(
         b'{"type":"monitor","wire":"x"}',
         b"x" * (wire.MAX_MESSAGE_BYTES + 1),
         msgspec.json.encode(future),
+        gzip.compress(b" " * (wire.MAX_EXPANDED_BYTES + 1)),
+        gzip.compress(b"{}")[:10] + b"\xff" * 20,
+        b'{"type":"of_a_later_version"}',
     ):
         await sender.client.publish("ha.pulse.alpha", raw)
     await sender.publish("ha.pulse.alpha", pulse(7.0))
@@ -156,6 +163,9 @@ async def test_bad_messages_change_nothing_and_are_told_apart(
         "malformed",
         "oversized",
         "unknown_version",
+        "oversized",
+        "malformed",
+        "unknown_type",
     ]
 
 
@@ -170,10 +180,71 @@ async def test_a_bad_reply_is_rejected(nats_server: NatsServer, make_bus: MakeBu
     await server.flush()
     with pytest.raises(BadReply):
         await asker.request("ha.lease.alpha", release("x"), LeaseReply, timeout=60)
-    assert rejected == [("ha.lease.alpha", "malformed")]
-    vote = Vote(voter="a", round=1, granted=True, stored=LeaseTerm(lease="x" * 70_000))
+    assert rejected == [("ha.lease.alpha", "unknown_type")]
+
+
+async def test_a_message_that_cannot_be_sent_is_reported(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    bus = await make_bus([nats_server])
+    rejected = rejects_of(bus)
     with pytest.raises(MessageTooLarge):
-        await asker.publish("ha.lease.alpha", vote)
+        await bus.publish("ha.lease.alpha", release(token_hex(wire.MAX_PAYLOAD_BYTES)))
+    assert rejected == [("ha.lease.alpha", "oversized")]
+
+
+@pytest.mark.parametrize("failure", ["defect", "known", "huge"])
+async def test_a_request_that_fails_gets_an_error_and_the_service_lives(
+    nats_server: NatsServer, make_bus: MakeBus, failure: str
+) -> None:
+    asker, server = await make_bus([nats_server]), await make_bus([nats_server])
+    rejected = rejects_of(server)
+    faults: list[BaseException] = []
+    server.on_fault = faults.append
+
+    async def answer(request: Release) -> Release:
+        if request.lease == "defect":
+            raise KeyError("a secret")
+        if request.lease == "known":
+            raise HoldfastError("is full", place="/var/lib/é", cure="free\r\nspace in é")
+        return release(token_hex(wire.MAX_PAYLOAD_BYTES)) if request.lease == "huge" else request
+
+    await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
+    await server.flush()
+    with pytest.raises(RequestFailed) as raised:
+        await asker.request("ha.lease.alpha", release(failure), Release, timeout=60)
+    assert "a secret" not in str(raised.value)
+    assert failure != "known" or raised.value.cure == "free space in é"
+    assert await asker.request("ha.lease.alpha", release("x"), Release, timeout=60) == release("x")
+    assert (rejected, faults) == ([("ha.lease.alpha", "unhandled")], [])
+
+
+async def test_a_large_reply_arrives_whole_and_an_older_asker_gets_what_it_can_read(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    asker, server = await make_bus([nats_server]), await make_bus([nats_server])
+
+    def tried(nodes: int) -> wire.TryReply:
+        unable = [wire.Tried(node=f"n{number}", unable="why " * 250) for number in range(nodes)]
+        return wire.TryReply(group="g", nodes=unable)
+
+    async def answer(request: Release) -> wire.TryReply:
+        return tried(request.term)
+
+    async def ask_as_before(nodes: int) -> wire.TryReply | wire.Refused:
+        request = msgspec.json.encode(release("x", nodes))
+        raw = (await asker.call("ha.lease.alpha", request, timeout=60)).data
+        assert len(raw) <= wire.MAX_MESSAGE_BYTES
+        return msgspec.json.Decoder(wire.TryReply | wire.Refused).decode(raw)  # type: ignore[no-any-return]
+
+    await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
+    await server.flush()
+    ask = ("ha.lease.alpha", release("x", 1000), wire.TryReply)
+    assert await asker.request(*ask, timeout=60) == tried(1000)
+    abridged = await ask_as_before(100)
+    assert isinstance(abridged, wire.TryReply)
+    assert len(abridged.nodes) == 100
+    assert isinstance(await ask_as_before(1000), wire.Refused)
 
 
 async def test_disconnected_it_refuses_at_once_and_recovers(
@@ -262,7 +333,9 @@ async def test_it_falls_back_to_another_server(
     assert bus.client.connected_url.port in [server.port for server in nats_cluster[1:]]
 
 
-async def test_a_handler_that_raises_is_a_fault(nats_server: NatsServer, make_bus: MakeBus) -> None:
+async def test_a_subscriber_that_raises_is_a_fault(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
     bus = await make_bus([nats_server])
     faults: list[BaseException] = []
     bus.on_fault = faults.append

@@ -18,11 +18,11 @@ from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
 from holdfast.local.stopping import end
 from holdfast.outbox.spool import SLOT_BYTES, Cursor
-from holdfast.wire import MonitorPulse, RecoveryPulse, WatchedResource
+from holdfast.wire import GroupReport, MonitorPulse, RecoveryPulse, WatchedResource
 from tests.support import signals
 from tests.support.boards import redfish_board
 from tests.support.buses import MakeBus
-from tests.support.monitored import PATIENCE, Monitored, monitored, watched, workload
+from tests.support.monitored import BOOT, PATIENCE, Monitored, monitored, watched, workload
 from tests.support.nats import NatsServer
 from tests.support.waiting import until
 
@@ -98,6 +98,21 @@ async def test_a_watch_for_another_boot_is_refused_and_reported(host: Monitored)
     await until(lambda: len(_rejections(host)) == 2, within=PATIENCE)
     assert [data.kind for data in _rejections(host)] == ["stale", "malformed"]
     assert host.signals("process", "failed") == []
+
+
+async def test_a_list_that_it_cannot_read_is_a_problem_until_one_is_accepted(
+    host: Monitored,
+) -> None:
+    groups = [GroupReport(group="web", epoch=1, state="active")]
+    pulse = RecoveryPulse(node="alpha", boot=BOOT, now=0, term=1, lease_valid=True, groups=groups)
+    async with asyncio.timeout(PATIENCE):
+        while not host.signals("watching", "degraded"):
+            await host.bus.publish(subjects.pulse("alpha"), pulse)
+            await host.bus.send(subjects.command("alpha", "monitor"), b'{"type":"watch"}')
+            await asyncio.sleep(0.25)
+    await host.shows("messages", "degraded")
+    await host.watch()
+    await host.signal("watching", "ok")
 
 
 def _rejections(host: Monitored) -> list[MessageRejected]:

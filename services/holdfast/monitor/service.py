@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections import deque
+from resource import RLIMIT_NOFILE, getrlimit, setrlimit
 
 from holdfast import clock
 from holdfast.bus import subjects
@@ -16,6 +17,7 @@ from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
 from holdfast.kinds.ocf import times
 from holdfast.kinds.systemd import packages
+from holdfast.limits import MAX_CHECKS, MAX_RESOURCES
 from holdfast.local import boot, machine, ticks
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
@@ -33,6 +35,7 @@ from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.rescues import RescueProbe
 from holdfast.monitor.shell.probes.strain import Strains
+from holdfast.monitor.shell.probes.watching import WatchingProbe
 from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.service import Runtime
@@ -58,7 +61,15 @@ async def main(rt: Runtime) -> None:
             place="--place",
             cure="run the monitor on nodes only; a witness has nothing to observe",
         )
+    _raise_descriptor_limit()
     await Monitor(rt).run()
+
+
+def _raise_descriptor_limit() -> None:
+    """Allow a descriptor for each process and each check. The usual soft limit is 1024."""
+    soft, hard = getrlimit(RLIMIT_NOFILE)
+    needed = 2 * MAX_RESOURCES * (1 + MAX_CHECKS)
+    setrlimit(RLIMIT_NOFILE, (max(soft, min(needed, hard)), hard))
 
 
 class Monitor:
@@ -84,6 +95,7 @@ class Monitor:
         self._migrations = Migrations()
         self._pauses = Pauses(self._reach, packages.being_changed)
         self._other_boards = OtherBoards()
+        self._watching = WatchingProbe(rt.place)
         self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
     async def run(self) -> None:
@@ -97,7 +109,7 @@ class Monitor:
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
         self._of_host: list[asyncio.Task[None]] = []
         self._start_host_probes()
-        self._supervisor.start([self._peers])
+        self._supervisor.start([self._peers, self._watching])
         self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
         own = OwnServicesProbe(rt.place, lambda: rt.cluster, rt.home.state, rt.secrets)
         self._supervisor.start([own, RescueProbe(rt.place, lambda: rt.cluster, rt.home.state)])
@@ -277,6 +289,7 @@ class Monitor:
             self._rt.rejects.reject(subjects.PULSES, "forged", reason)
         elif isinstance(pulse, RecoveryPulse) and pulse.boot == self._rt.boot:
             self._turns.heard_other(clock.monotonic())
+            self._watching.heard(pulse)
 
     async def _asked(
         self, request: Watch | ObservationsRequest
@@ -299,6 +312,7 @@ class Monitor:
             self._try_checks.set()  # the file may have changed while the monitor was down
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)
+        self._watching.accepted()
         return Acknowledged(ok=True)
 
 

@@ -31,6 +31,7 @@ from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
 from holdfast.wire.images import ImageAnswer, ImageRequest, SnapshotsReply
+from holdfast.wire.pulses import select_for_pulse
 from holdfast.wire.restores import RestoreReply, RestoreRequest
 from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
@@ -298,7 +299,7 @@ class Storage:
                 boot=self._rt.boot,
                 service="storage_replication",
                 now=clock.monotonic(),
-                signals=list(self._reports.failing),
+                signals=select_for_pulse(self._reports.failing),
                 volumes=volumes,
             )
             with contextlib.suppress(BusError):

@@ -3,10 +3,11 @@
 Nothing is buffered. A message is handed to a live connection or refused with BusUnavailable; what
 a broken connection still held is dropped with it (`holdfast.bus.transport`). Every request has a
 deadline. Received messages are decoded here; those that do not decode go to `reject` and no
-further.
+further. No request ends a service: if its handler raises, the asker gets RequestFailed.
 """
 
 import asyncio
+import contextlib
 import copy
 import logging
 import ssl
@@ -21,16 +22,32 @@ from nats.aio.msg import Msg
 
 from holdfast.bus.connection import Connection, unavailable
 from holdfast.bus.decoding import Bad, decode
-from holdfast.bus.errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
+from holdfast.bus.encoding import GZIP_MAGIC, encode, encode_small
+from holdfast.bus.errors import (
+    BadReply,
+    BusError,
+    BusTimeout,
+    BusUnavailable,
+    MessageTooLarge,
+    RequestFailed,
+)
 from holdfast.bus.leader_changes import LeaderChanges
-from holdfast.wire import MAX_MESSAGE_BYTES
+from holdfast.errors import HoldfastError
+from holdfast.wire import Refused
 from holdfast.wire.changes import changes, may_change
 from holdfast.wire.message import Challenge
 
-__all__ = ["BadReply", "Bus", "BusError", "BusTimeout", "BusUnavailable", "MessageTooLarge"]
+__all__ = [
+    "BadReply",
+    "Bus",
+    "BusError",
+    "BusTimeout",
+    "BusUnavailable",
+    "MessageTooLarge",
+    "RequestFailed",
+]
 
 T = TypeVar("T")
-Reject = Callable[[str, str, str], None]
 Handler = Callable[[T], Awaitable[msgspec.Struct | None]]
 Gate = Callable[
     [str, Mapping[str, str], bytes, Any, Handler[Any]], Awaitable[msgspec.Struct | None]
@@ -42,8 +59,13 @@ MAX_CONCURRENT = 256
 FLUSH_TIMEOUT = 10
 MAX_QUEUED_MESSAGES = 4096
 MAX_QUEUED_BYTES = 16 * 1024 * 1024
+ACCEPTS_GZIP = {"Accept-Encoding": "gzip"}
+"""The header of a request whose reply may be compressed. Askers of 1.1.0 do not send it."""
+FAILED = "Holdfast-Failed"
+"""The header of a `Refused` that stands for RequestFailed. Its value is the remedy."""
 _log = logging.getLogger("holdfast.bus")
 _challenge_decoder = msgspec.json.Decoder(Challenge)
+_refused_decoder = msgspec.json.Decoder(Refused)
 
 
 class Signer(Protocol):
@@ -67,8 +89,6 @@ class Bus(Connection):
         local: str | None = None,
     ) -> None:
         super().__init__(servers, name=name, inbox=inbox, seed=seed, tls=tls, local=local)
-        self.reject: Reject = _log_reject
-        """Where bad messages go: subject, kind, reason."""
         self.leader_changes = LeaderChanges(self)
         self.signer: Signer | None = None
         """Signs every request that changes something."""
@@ -82,10 +102,23 @@ class Bus(Connection):
 
     async def publish(self, subject: str, message: msgspec.Struct) -> None:
         """Send without an answer. Raises BusUnavailable at once when not connected."""
-        payload = self._encode(subject, message)
+        await self.send(subject, self.encode(subject, message, small=True))
+
+    def encode(self, subject: str, message: msgspec.Struct, *, small: bool = False) -> bytes:
+        """Return the payload for `send`. Raises MessageTooLarge, after reporting it."""
+        try:
+            return (encode_small if small else encode)(message, subject)
+        except MessageTooLarge as error:
+            self.reject(subject, "oversized", f"not sent: {error.problem}")
+            raise
+
+    async def send(
+        self, subject: str, payload: bytes, headers: dict[str, str] | None = None
+    ) -> None:
+        """Publish what `encode` has returned. Raises BusUnavailable."""
         self.require_connection(subject)
         try:
-            await self.client.publish(subject, payload)
+            await self.client.publish(subject, payload, headers=headers)
         except nats.errors.Error as error:
             raise unavailable(subject, error) from error
 
@@ -100,12 +133,15 @@ class Bus(Connection):
     async def request(
         self, subject: str, message: msgspec.Struct, reply: Any, *, timeout: float
     ) -> Any:
-        """Ask and wait `timeout` seconds. Raises BusUnavailable, BusTimeout or BadReply."""
-        payload = self._encode(subject, message)
+        """Ask and wait `timeout` seconds. Raises a BusError."""
+        payload = self.encode(subject, message)
         if self.signer is not None and changes(subject, message):
             answer = await self._call_signed(self.signer, subject, payload, timeout)
         else:
-            answer = await self.call(subject, payload, timeout=timeout)
+            answer = await self.call(subject, payload, timeout=timeout, headers=ACCEPTS_GZIP)
+        if remedy := (answer.headers or {}).get(FAILED):
+            failure = decode(answer.data, _refused_decoder)
+            raise RequestFailed(failure.reason, place=subject, cure=remedy)
         decoded = decode(answer.data, msgspec.json.Decoder(reply))
         if isinstance(decoded, Bad):
             self.reject(subject, decoded.kind, decoded.reason)
@@ -116,23 +152,13 @@ class Bus(Connection):
         self, signer: Signer, subject: str, payload: bytes, timeout: float
     ) -> Msg:
         """Signs one challenge at most: whoever got two signatures could have it done twice."""
-        headers = signer.headers(subject, payload, "")
+        headers = signer.headers(subject, payload, "") | ACCEPTS_GZIP
         answer = await self.call(subject, payload, timeout=timeout, headers=headers)
         challenge = decode(answer.data, _challenge_decoder)
         if isinstance(challenge, Bad):
             return answer  # of a service of an earlier version, which has acted
-        headers = signer.headers(subject, payload, challenge.challenge)
+        headers = signer.headers(subject, payload, challenge.challenge) | ACCEPTS_GZIP
         return await self.call(subject, payload, timeout=timeout, headers=headers)
-
-    def _encode(self, subject: str, message: msgspec.Struct) -> bytes:
-        payload = msgspec.json.encode(message)
-        if len(payload) > MAX_MESSAGE_BYTES:
-            raise MessageTooLarge(
-                f"{type(message).__name__} of {len(payload)} bytes, {MAX_MESSAGE_BYTES} allowed",
-                place=subject,
-                cure="this is a defect of the sender: please report it",
-            )
-        return payload
 
     async def flush(self) -> None:
         """Return when the server has taken in all that was sent before, subscriptions too."""
@@ -173,18 +199,18 @@ class Bus(Connection):
         slots = asyncio.Semaphore(MAX_CONCURRENT)
 
         async def answer(message: Msg, request: T) -> None:
+            headers = message.headers or {}
             try:
                 if gate is None:
                     reply = await handler(request)
                 else:
-                    headers = message.headers or {}
                     reply = await gate(message.subject, headers, message.data, request, handler)
                 if reply is not None and message.reply:
-                    await self.publish(message.reply, reply)
+                    await self.send(message.reply, _encode_reply(reply, message.subject, headers))
             except BusUnavailable:
                 pass  # the asker hears nothing and asks again
             except Exception as error:
-                self.on_fault(error)
+                await self._fail_request(message, type(request).__name__, error)
             finally:
                 slots.release()
 
@@ -197,6 +223,21 @@ class Bus(Connection):
                 task.add_done_callback(self._handlers.discard)
 
         await self._listen(subject, receive)
+
+    async def _fail_request(self, message: Msg, request: str, error: Exception) -> None:
+        """Report an error in the handling of a request, to the asker too."""
+        receiver, remedy = self._name, "see the log of that service, and report the error"
+        if isinstance(error, HoldfastError):
+            problem, remedy = f"{error.place}: {error.problem}", error.cure
+        else:  # its text could quote anything, so only the log has that
+            problem = type(error).__name__
+            _log.error("the handler of %s raised", request, exc_info=error)
+        reason = f"{receiver} failed to handle {request}: {problem}"
+        self.reject(message.subject, "unhandled", reason)
+        if message.reply:
+            with contextlib.suppress(BusError):
+                headers = {FAILED: " ".join(remedy.split()) or "see the log of that service"}
+                await self.send(message.reply, msgspec.json.encode(Refused(reason=reason)), headers)
 
     async def _listen(self, subject: str, receive: Callable[[Msg], Awaitable[None]]) -> None:
         await self.client.subscribe(
@@ -219,5 +260,15 @@ class Bus(Connection):
         return decoded
 
 
-def _log_reject(subject: str, kind: str, reason: str) -> None:
-    _log.warning("rejected a %s message on %s: %s", kind, subject, reason)
+def _encode_reply(reply: msgspec.Struct, subject: str, headers: Mapping[str, str]) -> bytes:
+    """Return a payload that the asker can read. Raises MessageTooLarge."""
+    if ACCEPTS_GZIP.items() <= headers.items():
+        return encode(reply, subject)
+    payload = encode_small(reply, subject)
+    if payload.startswith(GZIP_MAGIC):
+        raise MessageTooLarge(
+            "the reply is too large for the asker's version",
+            place=subject,
+            cure="use `holdfast` of the cluster's version",
+        )
+    return payload

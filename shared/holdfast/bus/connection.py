@@ -63,7 +63,9 @@ class Connection:
         self.on_connected: list[Callable[[], None]] = []
         self.on_disconnected: list[Callable[[], None]] = []
         self.on_fault: Callable[[BaseException], None] = _log_fault
-        """Called when a handler raised or the connection ended for good: the service must end."""
+        """Called when a subscriber raised or the connection ended for good: the service ends."""
+        self.reject: Callable[[str, str, str], None] = _log_reject
+        """Is told of each message that is rejected or lost: subject, kind, reason."""
         self.client = FailFastClient(local)
         self.echo = True
         """Whether its subscriptions receive its own messages. To be set before `connect`."""
@@ -171,7 +173,9 @@ class Connection:
         if isinstance(error, NotANonce) and not self._refusal_logged:
             self._refusal_logged = True  # once for each search for a server, which may not end
             _login_log.error("%s", error)
-        if self.ready.is_set():
+        if isinstance(error, nats.errors.SlowConsumerError):
+            self.reject(error.subject, "unhandled", "too many messages were waiting already")
+        elif self.ready.is_set():
             _log.warning("bus: %r", error)
 
     async def _reconnected(self) -> None:
@@ -251,6 +255,10 @@ def unavailable(subject: str, error: Exception) -> BusUnavailable:
     return BusUnavailable(
         f"not delivered: {error!r}", place=subject, cure="is the service that answers it running?"
     )
+
+
+def _log_reject(subject: str, kind: str, reason: str) -> None:
+    _log.warning("rejected a %s message on %s: %s", kind, subject, reason)
 
 
 def _log_fault(error: BaseException) -> None:

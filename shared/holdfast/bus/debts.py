@@ -11,14 +11,13 @@ import msgspec
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
 from holdfast.bus.decoding import Bad, decode
+from holdfast.bus.encoding import compress_if_large
 from holdfast.events import Draft
 from holdfast.events.owed import TYPES, Owed
-from holdfast.wire import MAX_MESSAGE_BYTES
+from holdfast.wire import MAX_RECORD_BYTES
 
 REMEMBERED = 8192
 """Ids of events that need nothing more. One that is forgotten is looked up again."""
-_ROOM = MAX_MESSAGE_BYTES - 256
-"""Bytes of a value, which leave room for the headers."""
 
 
 class _Owing(msgspec.Struct):
@@ -50,10 +49,11 @@ class Debts:
         """Write a value with the events that it owes, as `jetstream.compare_and_set` does."""
         key = subject.rpartition(".")[2]
         owed, payload = self.carried(key, list(owes)), msgspec.json.encode(value)
-        while owed and len(payload) + len(msgspec.json.encode(owed)) > _ROOM:
+        while owed and len(payload) + len(msgspec.json.encode(owed)) > MAX_RECORD_BYTES:
             del owed[0]  # a failover must not wait for the event log
         if owed:
             payload = msgspec.json.encode(msgspec.to_builtins(value) | {"owed": owed})
+        payload = compress_if_large(payload, MAX_RECORD_BYTES)
         written = await jetstream.compare_and_set(bus, subject, payload, revision, timeout=timeout)
         self.stored(key, owed, written)
         return written

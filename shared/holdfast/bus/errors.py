@@ -20,7 +20,11 @@ class BadReply(BusError):
 
 
 class MessageTooLarge(BusError):
-    """A message of ours is larger than `wire.MAX_MESSAGE_BYTES`; it was not sent."""
+    """A message of ours does not fit the bus, even compressed and abridged; it was not sent."""
+
+
+class RequestFailed(BusError):
+    """The receiver could not handle the request, or not send its reply. It may have had effects."""
 
 
 class Conflict(BusError):

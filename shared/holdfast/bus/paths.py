@@ -18,7 +18,7 @@ import msgspec
 import nats.errors
 
 from holdfast.bus import subjects
-from holdfast.bus.bus import Bus, BusError
+from holdfast.bus.bus import Bus, BusError, MessageTooLarge
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
@@ -120,14 +120,18 @@ class Paths:
 
         Whom it does not reach is told all of it by the next one.
         """
-        sends = [self._send(self._bus, subjects.pulse(self._place), pulse, within)]
+        try:
+            payload = self._bus.encode(subjects.pulse(self._place), pulse, small=True)
+        except MessageTooLarge:
+            return  # the bus has reported it
+        sends = [self._send(self._bus, subjects.pulse(self._place), payload, within)]
         for path, bus in self._open():
             if path.place in self._unanswered:
                 # The deciders of other places may have moved to that server, and must hear it too.
-                sends.append(self._send(bus, subjects.pulse(self._place), pulse, within))
+                sends.append(self._send(bus, subjects.pulse(self._place), payload, within))
             elif not path.spare:
                 subject = subjects.path_pulse(self._place, path.place, path.network)
-                sends.append(self._send(bus, subject, pulse, within))
+                sends.append(self._send(bus, subject, payload, within))
         await (asyncio.gather(*sends) if sends[1:] else sends[0])
 
     async def subscribe_pulses(
@@ -216,10 +220,10 @@ class Paths:
         if error is not None and not isinstance(error, BusError):
             self._bus.on_fault(error)
 
-    async def _send(self, bus: Bus, subject: str, pulse: msgspec.Struct, within: float) -> None:
+    async def _send(self, bus: Bus, subject: str, payload: bytes, within: float) -> None:
         try:
             async with asyncio.timeout(within):
-                await bus.publish(subject, pulse)
+                await bus.send(subject, payload)
         except (BusError, TimeoutError) as error:
             _log.debug("no pulse on %s: %r", subject, error)
 

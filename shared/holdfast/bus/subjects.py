@@ -67,6 +67,11 @@ def admin(service: str) -> str:
     return f"ha.admin.{service}"
 
 
+def is_admin(subject: str) -> bool:
+    """Return whether the subject carries operators' requests, and not messages between services."""
+    return subject.startswith(admin(""))
+
+
 def storage_admin(node: str) -> str:
     """Where operators' requests to one node's storage service go."""
     return f"ha.admin.storage-{node}"

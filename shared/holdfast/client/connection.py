@@ -17,7 +17,7 @@ from nats.errors import NoRespondersError
 
 from holdfast.applied.cluster_file import recall
 from holdfast.bus import subjects
-from holdfast.bus.bus import Bus, BusError
+from holdfast.bus.bus import ACCEPTS_GZIP, Bus, BusError
 from holdfast.bus.certificates import CURE, ending, expired
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.requests import Signer
@@ -171,7 +171,7 @@ async def _decider_listens(bus: Bus) -> bool:
     """A server says at once that nobody listens. Silence only means that nobody leads."""
     question = msgspec.json.encode(StatusRequest(brief=True))
     try:
-        await bus.call(asking_subject(bus), question, timeout=LISTENS_WITHIN)
+        await bus.call(asking_subject(bus), question, timeout=LISTENS_WITHIN, headers=ACCEPTS_GZIP)
     except BusError as error:
         return not isinstance(error.__cause__, NoRespondersError)
     return True

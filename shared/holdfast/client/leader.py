@@ -8,7 +8,7 @@ from typing import Any
 from nats.errors import NoRespondersError
 
 from holdfast.bus import subjects
-from holdfast.bus.bus import BadReply, Bus, BusError, BusTimeout
+from holdfast.bus.bus import BadReply, Bus, BusError, BusTimeout, RequestFailed
 from holdfast.client import presence
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import why_not_in_force
@@ -154,6 +154,8 @@ async def _any_status(bus: Bus, wait: float, *, brief: bool) -> StatusReply:
             with shared_status(bus, brief=brief) as status:
                 return await status.read(ASK_TIMEOUT)
         except BusError as error:
+            if isinstance(error, RequestFailed):
+                raise Unreachable(error.problem, place=error.place, cure=error.cure) from error
             # Every decider listens, so without a listener no election is under way.
             final = isinstance(error, BadReply) or isinstance(error.__cause__, NoRespondersError)
             if final or monotonic() + POLL >= deadline:

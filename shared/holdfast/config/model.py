@@ -27,6 +27,7 @@ from holdfast.kinds.section import (
     TcpCheck,
 )
 from holdfast.kinds.volume.section import VolumeResource
+from holdfast.limits import MAX_CHECKS, MAX_GROUP_RESOURCES, MAX_GROUPS, MAX_NODES, MAX_VOLUMES
 from holdfast.sections import ADDRESS, DURATION, PERIOD, PRIMARY, Percent, Port, Positive, Section
 
 MAX_REPLICAS = 5
@@ -108,7 +109,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     """`[cluster]`: identity, voters, timing and fencing policy."""
 
     name: Name
-    voters: Annotated[list[Name], Meta(min_length=3, max_length=15)]
+    voters: Annotated[list[Name], Meta(min_length=3, max_length=MAX_NODES)]
     profile: Profile = Profile.STANDARD
     fencing: Literal["required", "lease-only"] = "required"
     time_zone: Annotated[str, Meta(min_length=1, max_length=64)] = "UTC"
@@ -117,7 +118,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     admission: Literal["warn", "enforce"] = "warn"
     group_port: Port | None = None
     # Left out when unset, so that an earlier version reads this one's snapshots.
-    next_voters: Annotated[list[Name], Meta(min_length=3, max_length=15)] | UnsetType = UNSET
+    next_voters: Annotated[list[Name], Meta(min_length=3, max_length=MAX_NODES)] | UnsetType = UNSET
     early_elections: bool | UnsetType = UNSET
     migration_port: Port | UnsetType = UNSET
 
@@ -235,14 +236,14 @@ class Followed(Section, frozen=True, kw_only=True):
 
     unit: Annotated[str, Meta(min_length=1, max_length=255)] | None = None
     process: Annotated[str, Meta(pattern=r"^[ -~]+$", max_length=15)] | None = None
-    checks: Annotated[list[ActiveCheck], Meta(max_length=8)] = []
+    checks: Annotated[list[ActiveCheck], Meta(max_length=MAX_CHECKS)] = []
 
 
 class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     """`[groups.<g>]`: resources that run on one node and move together."""
 
-    nodes: Annotated[list[Name], Meta(min_length=1, max_length=15)]
-    resources: Annotated[dict[Name, Resource], Meta(min_length=1, max_length=32)]
+    nodes: Annotated[list[Name], Meta(min_length=1, max_length=MAX_NODES)]
+    resources: Annotated[dict[Name, Resource], Meta(min_length=1, max_length=MAX_GROUP_RESOURCES)]
     enabled: bool = True
     # Left out when unset, so that an earlier version reads this one's snapshots.
     rehearse_every: RehearsalPeriod | UnsetType = UNSET
@@ -258,8 +259,8 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
 class Unprotected(Section, frozen=True, kw_only=True):
     """`[unprotected.<g>]`: written by `holdfast unprotect`, until every node has released it."""
 
-    nodes: Annotated[list[Name], Meta(max_length=15)]
-    resources: Annotated[dict[Name, Resource], Meta(max_length=32)]
+    nodes: Annotated[list[Name], Meta(max_length=MAX_NODES)]
+    resources: Annotated[dict[Name, Resource], Meta(max_length=MAX_GROUP_RESOURCES)]
 
 
 class Thresholds(Section, frozen=True, kw_only=True):
@@ -318,10 +319,10 @@ class ClusterFile(Section, frozen=True, kw_only=True):
 
     cluster: Cluster
     networks: Annotated[dict[Name, Network], Meta(max_length=3)] = {}
-    nodes: Annotated[dict[Name, Node], Meta(min_length=2, max_length=15)]
-    witnesses: Annotated[dict[Name, Witness], Meta(max_length=15)] = {}
-    volumes: Annotated[dict[Name, Volume], Meta(max_length=64)] = {}
-    groups: Annotated[dict[Name, Group], Meta(max_length=64)] = {}
+    nodes: Annotated[dict[Name, Node], Meta(min_length=2, max_length=MAX_NODES)]
+    witnesses: Annotated[dict[Name, Witness], Meta(max_length=MAX_NODES)] = {}
+    volumes: Annotated[dict[Name, Volume], Meta(max_length=MAX_VOLUMES)] = {}
+    groups: Annotated[dict[Name, Group], Meta(max_length=MAX_GROUPS)] = {}
     monitor: Thresholds = Thresholds()
     notifications: Notifications = Notifications()
     telemetry: Telemetry = Telemetry()

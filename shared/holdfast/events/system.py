@@ -45,7 +45,14 @@ class MessageRejected(EventData, frozen=True, kw_only=True):
             max_length=40,
             description="what is wrong with it",
             extra_json_schema={
-                "enum": ["malformed", "oversized", "stale", "unknown_version", "forged"]
+                "enum": [
+                    "malformed",
+                    "oversized",
+                    "stale",
+                    "unknown_version",
+                    "forged",
+                    "unhandled",
+                ]
             },
         ),
     ]

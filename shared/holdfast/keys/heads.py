@@ -14,12 +14,12 @@ from holdfast.keys import pins
 from holdfast.keys.confirmation import signed_with
 from holdfast.keys.operators import read_register
 from holdfast.structs import replace
-from holdfast.wire import MAX_MESSAGE_BYTES
 from holdfast.wire.audit import Head, Heads
 
 MOST_BRANCHES = 4
 """Heads of one producer. Each lost or restored disk leaves one behind."""
-MOST_BYTES = MAX_MESSAGE_BYTES - 1024
+MOST_HEADS = 1024
+"""More than the largest cluster has: 135 producers, each with all its branches."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +87,4 @@ def remember(heads: list[Head], new: Head) -> list[Head]:
         own.pop()
     kept = sorted(own, key=lambda one: one.time)[1 - MOST_BRANCHES :]
     heads = [*(one for one in heads if one.source != new.source or one in kept), new]
-    while len(msgspec.json.encode(heads)) > MOST_BYTES:
-        del heads[0]
-    return heads
+    return heads[-MOST_HEADS:]

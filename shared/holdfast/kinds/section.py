@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, Self
 from msgspec import UNSET, Meta, UnsetType, field
 
 from holdfast.events.fields import Name
+from holdfast.limits import MAX_CHECKS
 from holdfast.sections import DURATION, Command, Port, Positive, Section
 
 if TYPE_CHECKING:
@@ -193,7 +194,7 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
     after: Annotated[list[Name], Meta(max_length=32)] = []
     start_timeout: Positive = 20.0
     stop_timeout: Positive = 10.0
-    checks: Annotated[list[Check], Meta(max_length=8)] = []
+    checks: Annotated[list[Check], Meta(max_length=MAX_CHECKS)] = []
     recovery: LocalRecovery = LocalRecovery()
 
     def faults(self) -> Iterator[Fault]:

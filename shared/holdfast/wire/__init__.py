@@ -1,6 +1,6 @@
 """Messages on the bus that are not events: pulses, lease votes, orders, administration.
 
-They are small, bounded and typed; `wire` is their version, refused when it is not ours. Nothing
+They are bounded and typed; `wire` is their version, refused when it is not ours. Nothing
 here is trusted because of where it comes from: every order carries epoch, boot and expiry.
 """
 
@@ -71,9 +71,21 @@ from holdfast.wire.requests import (
 )
 
 MAX_MESSAGE_BYTES = 64 * 1024
+"""The most JSON that is sent without compression."""
+MAX_RECORD_BYTES = MAX_MESSAGE_BYTES - 256
+"""The most that a bucket stores under one key, besides the headers."""
+MAX_PAYLOAD_BYTES = 512 * 1024
+"""The `max_payload` of nats-server. It also bounds how long a heartbeat waits behind a message."""
+MAX_COMPRESSED_BYTES = MAX_PAYLOAD_BYTES - 4096
+"""The rest of a payload is for its headers."""
+MAX_EXPANDED_BYTES = 16 * 1024 * 1024
 
 __all__ = [
+    "MAX_COMPRESSED_BYTES",
+    "MAX_EXPANDED_BYTES",
     "MAX_MESSAGE_BYTES",
+    "MAX_PAYLOAD_BYTES",
+    "MAX_RECORD_BYTES",
     "MAX_SNAPSHOT_BYTES",
     "Acknowledged",
     "AdminRequest",

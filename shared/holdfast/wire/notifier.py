@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from holdfast.events.fields import Command, EventId, GroupName, Name, Reason, WallTime
-from holdfast.prose import Bounded
+from holdfast.prose import Bounded, expendable
 from holdfast.wire.message import Change, Message
 
 LONGEST_ACKNOWLEDGEMENT = 31 * 86_400
@@ -60,7 +60,7 @@ class TroublesReply(Message, frozen=True, kw_only=True, tag="troubles_reply"):
     """The open troubles as the notifier of one place knows them, those that wait first."""
 
     place: Name
-    troubles: list[OpenTrouble]
+    troubles: Annotated[list[OpenTrouble], expendable()]
 
 
 class ChannelTestReply(Message, frozen=True, kw_only=True, tag="channel_test_reply"):

@@ -9,7 +9,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from holdfast.events.fields import Health, Layer, NodeName, ObjectName, Reason
-from holdfast.prose import Bounded
+from holdfast.prose import Bounded, expendable
 from holdfast.wire.message import Message
 
 MAX_OBSERVED = 512
@@ -38,7 +38,7 @@ class ObservationsReply(Message, frozen=True, kw_only=True, tag="observations_re
     """The results, or the `problem` for which there are none."""
 
     node: NodeName
-    observed: Annotated[list[Observed], Meta(max_length=MAX_OBSERVED)] = []
+    observed: Annotated[list[Observed], Meta(max_length=MAX_OBSERVED), expendable()] = []
     left_out: dict[Layer, int] = {}
     """How many results of each layer did not fit into the message."""
     problem: Reason = ""

@@ -18,6 +18,8 @@ from holdfast.events.fields import (
     Term,
     VolumeName,
 )
+from holdfast.limits import MAX_GROUP_RESOURCES, MAX_GROUPS, MAX_RESOURCES
+from holdfast.prose import expendable
 from holdfast.wire.domains import GuestNeeds
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Migration
@@ -79,7 +81,7 @@ class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
     unable: Reason = ""
     report: GroupReport | None = None
     obstacles: Annotated[list[Reason], Meta(max_length=32)] = []
-    versions: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
+    versions: Annotated[dict[Name, Reason], Meta(max_length=MAX_GROUP_RESOURCES)] = {}
     """The installed package of each resource, where one is known."""
     held: Reason = ""
     """What would keep a file system of the running group from being unmounted, and the cure.
@@ -98,7 +100,7 @@ class Suspend(Message, frozen=True, kw_only=True, tag="suspend"):
 
     node: NodeName
     boot: BootId
-    groups: Annotated[list[GroupName], Meta(max_length=64)]
+    groups: Annotated[list[GroupName], Meta(max_length=MAX_GROUPS)]
     not_after: Annotated[float, Meta(ge=0, description="receiving node's monotonic seconds")]
     work_until: (
         Annotated[float, Meta(ge=0, description="receiving node's monotonic seconds")] | None
@@ -157,9 +159,9 @@ class Watch(Message, frozen=True, kw_only=True, tag="watch"):
 
     node: NodeName
     boot: BootId
-    resources: Annotated[list[WatchedResource], Meta(max_length=256)]
-    processes: Annotated[list[WatchedProcesses], Meta(max_length=256)] = []
-    migrating: Annotated[dict[GroupName, int], Meta(max_length=256)] | UnsetType = UNSET
+    resources: Annotated[list[WatchedResource], Meta(max_length=MAX_RESOURCES)]
+    processes: Annotated[list[WatchedProcesses], Meta(max_length=MAX_RESOURCES), expendable()] = []
+    migrating: Annotated[dict[GroupName, int], Meta(max_length=MAX_GROUPS)] | UnsetType = UNSET
     """The groups whose guests are being sent away, each with its throttle in percent."""
 
 

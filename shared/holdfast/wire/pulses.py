@@ -1,5 +1,7 @@
 """What a node says of itself, a few times a second: `ha.pulse.<node>`."""
 
+from collections import Counter
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 import msgspec
@@ -20,11 +22,15 @@ from holdfast.events.fields import (
     Reason,
     Term,
 )
-from holdfast.prose import Bounded, prose
+from holdfast.limits import MAX_GROUP_RESOURCES, MAX_GROUPS, MAX_VOLUMES
+from holdfast.prose import Bounded, expendable, prose
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Transfer
 from holdfast.wire.rehearsals import Standing
 from holdfast.wire.volumes import VolumePulse
+
+MAX_PULSE_SIGNALS = 64
+BADNESS = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
 
 
 class SignalSummary(Bounded, frozen=True, kw_only=True):
@@ -46,6 +52,25 @@ class SignalSummary(Bounded, frozen=True, kw_only=True):
     code: SentCode = msgspec.UNSET
 
 
+def select_for_pulse(signals: Iterable[SignalSummary]) -> list[SignalSummary]:
+    """Return the signals that a pulse has room for, in their order.
+
+    Recovery acts only on these, so failures that persist must not crowd out a new one. Groups,
+    volumes and nodes therefore take turns, each with its newest signal first.
+    """
+    signals = list(signals)
+    if len(signals) <= MAX_PULSE_SIGNALS:
+        return signals
+    turns: Counter[tuple[str, ...]] = Counter()
+    ranks = {}
+    for index, signal in sorted(enumerate(signals), key=lambda one: -one[1].since):
+        owner = (signal.state, *signal.entity.split("/")[:2])
+        turns[owner] += 1
+        ranks[index] = (BADNESS[signal.state], turns[owner])
+    chosen = sorted(ranks, key=ranks.__getitem__)[:MAX_PULSE_SIGNALS]
+    return [signals[index] for index in sorted(chosen)]
+
+
 Machine = Annotated[
     str, Meta(max_length=300, description="host name, machine id and addresses, for people")
 ]
@@ -59,8 +84,8 @@ class MonitorPulse(Message, frozen=True, kw_only=True, tag="monitor"):
     boot: BootId
     service: Name = "monitor"
     now: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")]
-    signals: Annotated[list[SignalSummary], Meta(max_length=64)] = []
-    volumes: Annotated[list[VolumePulse], Meta(max_length=64)] = []
+    signals: Annotated[list[SignalSummary], Meta(max_length=MAX_PULSE_SIGNALS)] = []
+    volumes: Annotated[list[VolumePulse], Meta(max_length=MAX_VOLUMES)] = []
     """The replicated volumes of which the node has a copy; only the storage service knows them."""
     machine: Machine = ""
     uptime: Annotated[float, Meta(ge=0)] | None = None
@@ -123,7 +148,9 @@ class GroupReport(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     """Why a start there is likely to fail: a port is taken, say. Other nodes come first."""
     stray: bool = False
     """Something of the stopped group runs there without an order; `obstacle` says what."""
-    local_data: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
+    local_data: Annotated[
+        dict[Name, Reason], Meta(max_length=MAX_GROUP_RESOURCES), expendable()
+    ] = {}
     """By resource, the data that would stay on the node."""
     jobs: Reason = ""
     """On the owner: the timers and cron jobs of the group's units that do not follow the group."""
@@ -185,7 +212,7 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     now: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")]
     term: Term
     lease_valid: bool
-    groups: Annotated[list[GroupReport], Meta(max_length=64)] = []
+    groups: Annotated[list[GroupReport], Meta(max_length=MAX_GROUPS)] = []
     watchdog: WatchdogReport | None = None
     looks: bool = False
     """They answer `PreflightRequest`."""

@@ -8,6 +8,8 @@ from msgspec import Meta
 from holdfast.codes import SentCode
 from holdfast.events.fields import BootId, EventId, GroupName, Reason, Seconds
 from holdfast.events.rehearsals import Outcome, StepName
+from holdfast.limits import MAX_GROUPS
+from holdfast.prose import prose
 from holdfast.wire.message import Change, Message
 
 LONGEST_COMMAND = 2000
@@ -54,7 +56,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """Of the last one; empty: there was none. `cannot` never replaces `passed` or `failed`."""
     at: float = 0.0
     answered_after: Seconds | None = None
-    reason: Annotated[str, Meta(max_length=200)] = ""
+    reason: Annotated[str, prose(200)] = ""
     """With the step, if it failed."""
     event: EventId | None = None
     """The `rehearsal_finished` event."""
@@ -65,7 +67,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The one that runs waits for a `Production`."""
     every: Seconds = 0.0
     """The group's `rehearse_every`; 0: it has no schedule."""
-    overdue: Annotated[str, Meta(max_length=200)] = ""
+    overdue: Annotated[str, prose(200)] = ""
     """Why the schedule has long given neither a pass nor a failure, or a pass is not repeatable."""
 
 
@@ -103,4 +105,4 @@ class RehearsalTurn(Message, frozen=True, kw_only=True, tag="rehearsal_turn"):
     scheduled rehearsal of these groups. The node begins one only if its own schedule is due."""
 
     boot: BootId
-    groups: Annotated[list[GroupName], Meta(max_length=64)]
+    groups: Annotated[list[GroupName], Meta(max_length=MAX_GROUPS)]

@@ -6,17 +6,32 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.codes import Code, SentCode
-from holdfast.events.fields import Command, Epoch, EventId, GroupName, Name, NodeName, Reason, Term
+from holdfast.events.fields import (
+    Command,
+    Epoch,
+    EventId,
+    GroupName,
+    Health,
+    Name,
+    NodeName,
+    Reason,
+    Term,
+)
 from holdfast.events.policies import Scope
 from holdfast.ownership import MigrationEnd
-from holdfast.prose import Bounded
+from holdfast.probes import explanatory
+from holdfast.prose import Bounded, Prose, expendable
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Transfer
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
 from holdfast.wire.volumes import VolumeStatus
 
-MAX_SNAPSHOT_BYTES = 47 * 1024
-"""Of a snapshot, which base64 makes a third longer."""
+MAX_SNAPSHOT_BYTES = 480 * 1024
+"""A compressed snapshot of this size still fits a message."""
+
+
+def _rank_signal(signal: SignalSummary) -> tuple[bool, bool]:
+    return explanatory(signal.probe), signal.state is not Health.FAILED
 
 
 class NodeStatus(Bounded, frozen=True, kw_only=True):
@@ -28,7 +43,7 @@ class NodeStatus(Bounded, frozen=True, kw_only=True):
     silent_for: float
     lease_valid: bool
     term: Term
-    signals: list[SignalSummary]
+    signals: Annotated[list[SignalSummary], expendable(_rank_signal)]
     watchdog: WatchdogReport | None = None
     recovery_silent_for: float = 0.0
     """Its recovery alone; `silent_for` is about everything there that beats."""
@@ -63,26 +78,26 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     epoch: Epoch
     phase: str
     reported: str
-    reason: str
+    reason: Prose
     since: str = ""
     """Wall time since when it is active there, for people. Empty: it is not, or nobody knows."""
     stopped_by_operator: bool = False
     """An operator stopped it, or wants it stopped."""
     unmanaged: list[Name] = []
     """Resources that its owner neither starts nor stops."""
-    unready: dict[Name, str] = {}
+    unready: dict[Name, Prose] = {}
     """By node, why a start there would or might fail."""
-    strays: dict[Name, str] = {}
+    strays: dict[Name, Prose] = {}
     """By standby, what runs there of the group without an order, and the cure."""
-    local_data: dict[Name, str] = {}
+    local_data: Annotated[dict[Name, Prose], expendable()] = {}
     """By resource, the data that a move would leave behind."""
-    differing: dict[Name, str] = {}
+    differing: dict[Name, Prose] = {}
     """By standby, how its setup has come to differ from the owner's."""
-    jobs: str = ""
+    jobs: Prose = ""
     """The timers and cron jobs on the owner that belong to the group, and do not follow it."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
-    failed_starts: dict[Name, str] = {}
+    failed_starts: dict[Name, Prose] = {}
     """By node, why its last start there failed."""
     command: Command = ""
     """What a person has to type for it; `reason` says what to do before."""
@@ -172,6 +187,10 @@ class RehearsalStatus(Bounded, frozen=True, kw_only=True):
         return self.outcome == "failed" and self.reason in text
 
 
+def _rank_rehearsal(rehearsal: RehearsalStatus) -> tuple[bool, bool]:
+    return rehearsal.outcome != "failed", not rehearsal.overdue
+
+
 class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     """The cluster as its leader sees it."""
 
@@ -200,7 +219,7 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     volumes: list[VolumeStatus] = []
     loading: bool = False
     """The leader is new and has not read the records yet: it refuses requests about groups."""
-    rehearsals: list[RehearsalStatus] = []
+    rehearsals: Annotated[list[RehearsalStatus], expendable(_rank_rehearsal)] = []
     unreported_copies: dict[Name, list[str]] = {}
     """By live node, the volumes of which neither that node nor a primary reports its copy."""
 

@@ -14,7 +14,7 @@ from holdfast.config.model import ClusterFile, Thresholds
 from holdfast.console.commands import health
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer
-from holdfast.failover_decider.shell.admin import fitting
+from holdfast.prose import fitted
 from holdfast.structs import replace
 from holdfast.wire import MAX_MESSAGE_BYTES, GroupStatus, NodeStatus, StatusReply, StatusRequest
 from holdfast.wire.observations import ObservationsReply, Observed
@@ -172,7 +172,7 @@ def test_status_counts_many_like_findings_and_stays_within_one_message():
 
     whole = status(*(one for node in CLUSTER.nodes for one in many(node)))
     assert len(msgspec.json.encode(whole)) > MAX_MESSAGE_BYTES
-    sent = fitting(whole)
+    sent = fitted(whole, MAX_MESSAGE_BYTES)
     assert len(msgspec.json.encode(sent)) <= MAX_MESSAGE_BYTES
     for node in sent.nodes:
         assert [one.probe for one in node.signals[:2]] == ["link-eth0", "smart-nvme0"]

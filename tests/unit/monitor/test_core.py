@@ -8,6 +8,7 @@ from holdfast.kinds.base import PAUSED
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Subject
 from holdfast.wire import MAX_MESSAGE_BYTES, MonitorPulse
+from holdfast.wire.pulses import MAX_PULSE_SIGNALS
 from tests.support.monitor_core import DEGRADED, FAILED, OK, UNKNOWN, Run, health
 
 
@@ -145,11 +146,28 @@ def test_a_pulse_shows_the_worst_first_and_fits_a_message() -> None:
         state = (UNKNOWN, DEGRADED, FAILED)[number % 3]
         run.see(state, entity=f"resource/{'g' * 64}/{number:064d}", probe="é" * 90, at=number)
     shown = signals.pulse_signals(run.state)
-    assert len(shown) <= signals.MAX_PULSE_SIGNALS
+    assert len(shown) <= MAX_PULSE_SIGNALS
     assert [signal.state for signal in shown[:34]] == [FAILED] * 33 + [DEGRADED]
     pulse = MonitorPulse(node="alpha", boot="b", now=1.0, signals=shown)
     assert len(msgspec.json.encode(pulse)) < MAX_MESSAGE_BYTES
     assert msgspec.json.decode(msgspec.json.encode(pulse), type=MonitorPulse) == pulse
+
+
+@pytest.mark.parametrize("group", ["busy", "other"])
+def test_failures_that_persist_do_not_crowd_a_new_one_out_of_the_pulse(group: str) -> None:
+    run = Run()
+    for number in range(2 * MAX_PULSE_SIGNALS):
+        run.see(FAILED, entity=f"resource/busy/r{number}", at=number)
+    run.see(FAILED, entity=f"resource/{group}/new", at=1000)
+    assert f"resource/{group}/new" in [one.entity for one in signals.pulse_signals(run.state)]
+
+
+def test_a_group_with_many_failures_does_not_crowd_another_out_of_the_pulse() -> None:
+    run = Run()
+    run.see(FAILED, entity="resource/other/old", at=0)
+    for number in range(2 * MAX_PULSE_SIGNALS):
+        run.see(FAILED, entity=f"resource/busy/r{number}", at=1 + number)
+    assert signals.pulse_signals(run.state)[0].entity == "resource/other/old"
 
 
 @pytest.mark.parametrize("length", [1, 5000])

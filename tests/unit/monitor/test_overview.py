@@ -11,7 +11,7 @@ from holdfast.monitor.core.overview import overview
 from holdfast.monitor.shell.probes.base import host_subject
 from holdfast.monitor.shell.supervisor import MAX_SUBJECTS, Supervisor
 from holdfast.structs import replace
-from holdfast.wire import MAX_MESSAGE_BYTES, WatchedResource
+from holdfast.wire import WatchedResource
 from holdfast.wire.observations import ObservationsReply
 
 MEMORY = host_subject("alpha", "memory")
@@ -34,11 +34,10 @@ def test_a_result_is_ok_only_if_it_is_good_and_no_signal_stands():
     assert answer(bad, MEMORY.unsupported("no such file"))[1:] == ("no such file", False)
 
 
-def test_the_answer_fits_into_a_message_and_leaves_out_what_is_ok():
+def test_a_long_answer_leaves_out_what_is_ok():
     many = [replace(MEMORY, probe=f"p{n}").seen(Health.OK, "\x01é" * 900) for n in range(2000)]
     bad = replace(MEMORY, layer=Layer.HARDWARE).seen(Health.UNKNOWN, "x" * 5000)
     sent = msgspec.json.encode(overview(signals.State(observer="alpha"), [*many, bad]))
-    assert len(sent) <= MAX_MESSAGE_BYTES
     reply = msgspec.json.decode(sent, type=ObservationsReply)
     assert reply.observed[0].state is Health.UNKNOWN
     assert reply.left_out == {Layer.HOST_OS: 2001 - len(reply.observed)}

@@ -14,10 +14,16 @@ from holdfast.events.envelope import compute_hash
 from holdfast.events.signatures import RequestProof
 from holdfast.events.system import ServiceStopped
 from holdfast.keys.confirmation import signed_with
-from holdfast.keys.heads import MOST_BRANCHES, ServiceKeys, remember, signed_event, signed_heads
+from holdfast.keys.heads import (
+    MOST_BRANCHES,
+    MOST_HEADS,
+    ServiceKeys,
+    remember,
+    signed_event,
+    signed_heads,
+)
 from holdfast.keys.proofs import request_text
 from holdfast.keys.signed_list import public_key
-from holdfast.wire import MAX_MESSAGE_BYTES
 from holdfast.wire.audit import Head, Heads, LossRequest
 from holdfast.wire.changes import request_event
 from tests.support.forgery import cut, replace, rewritten, without
@@ -281,9 +287,9 @@ def test_the_latest_head_is_remembered_whatever_is_published_again(numbers):
         assert len(heads) <= MOST_BRANCHES
 
 
-def test_the_heads_of_any_number_of_producers_fit_into_a_reply(cluster):
-    for number in range(400):
+def test_the_oldest_heads_make_room_for_new_producers(cluster):
+    for number in range(MOST_HEADS + 1):
         head = replace(cluster.heads[0], source=f"/c/host-{number}/monitor")
         cluster.heads = remember(cluster.heads, head)
     assert cluster.heads[-1] == head
-    assert len(msgspec.json.encode(cluster.memory())) <= MAX_MESSAGE_BYTES
+    assert len(cluster.heads) == MOST_HEADS

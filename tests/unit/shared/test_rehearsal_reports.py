@@ -12,16 +12,16 @@ from holdfast.events.audit import incident
 from holdfast.events.audit.causes import verify_causes
 from holdfast.events.rehearsals import RehearsalFinished, RehearsalStarted, Step
 from holdfast.events.system import ServiceStarted
-from holdfast.failover_decider.shell.admin import fitting
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.standbys import standbys
 from holdfast.history import incidents, why
 from holdfast.ids import uuid7
+from holdfast.prose import fitted
 from holdfast.recovery.shell import reporter
 from holdfast.structs import replace
 from holdfast.telemetry.spans import Spans
 from holdfast.web.core.matrix import matrix
-from holdfast.wire import MAX_MESSAGE_BYTES, GroupReport
+from holdfast.wire import MAX_MESSAGE_BYTES, GroupReport, RecoveryPulse
 from holdfast.wire.rehearsals import Standing
 from tests.support.decider_world import World, cluster
 from tests.support.listener import Listener
@@ -94,10 +94,11 @@ def test_ages():
 def test_rehearsals_never_make_a_pulse_or_a_status_too_long():
     long = replace(FAILED, reason="r" * 200, overdue="o" * 200, event=uuid7(), incident=uuid7())
     report = rehearsed(GroupReport(group="g" * 64, epoch=1, state="stopped"), long)
-    assert reporter.fitting([report]) == [report]
-    assert len(msgspec.json.encode(reporter.fitting([report] * 64))) < MAX_MESSAGE_BYTES - 8192
+    pulse = RecoveryPulse(node="a", boot="b", now=0, term=1, lease_valid=True, groups=[report] * 64)
+    assert len(msgspec.json.encode(fitted(pulse, MAX_MESSAGE_BYTES))) <= MAX_MESSAGE_BYTES
     passed, failed = shown(PASSED)[0], shown(FAILED)[0]
-    reply = fitting(replace(passed, rehearsals=passed.rehearsals * 900 + failed.rehearsals))
+    whole = replace(passed, rehearsals=passed.rehearsals * 900 + failed.rehearsals)
+    reply = fitted(whole, MAX_MESSAGE_BYTES)
     assert len(msgspec.json.encode(reply)) <= MAX_MESSAGE_BYTES
     assert reply.rehearsals[0].outcome == "failed"
 

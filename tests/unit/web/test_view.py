@@ -5,12 +5,9 @@ import pytest
 
 from holdfast.client.findings import Finding, findings
 from holdfast.failover_decider.core.placement.placement import why_not
-from holdfast.failover_decider.status import standbys as standbys_module
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.standbys import standbys
 from holdfast.web.core.view import STALE_AFTER, Heard, Known, View, view
-from holdfast.wire import MAX_MESSAGE_BYTES
-from holdfast.wire.replies import StandbysReply
 from tests.support.decider_world import World, cluster
 from tests.support.web_service import leading
 
@@ -138,13 +135,3 @@ def test_a_cell_gives_the_reason_of_the_placement() -> None:
     world = at_rest(groups=2, policies={"g1": {"apart_from": ["g0"]}})
     cell = seen(world).matrix.rows[0].cells[1]
     assert (cell.state, cell.why) == ("unable", why_not(leading(world), "g0", "beta", world.now))
-
-
-def test_the_standbys_of_the_largest_cluster_fit_into_a_message(monkeypatch) -> None:
-    world = World(cluster(groups=64, nodes=("alpha", "beta", *(f"n{n:063}" for n in range(13)))))
-    monkeypatch.setattr(
-        standbys_module, "why_not", lambda _, group, node, now: f"{group}{node[-2:]}" + "語" * 900
-    )
-    raw = msgspec.json.encode(standbys(world.deciders["alpha"], world.now))
-    assert len(raw) <= MAX_MESSAGE_BYTES
-    assert sum(map(len, msgspec.json.decode(raw, type=StandbysReply).unable.values())) == 64 * 15

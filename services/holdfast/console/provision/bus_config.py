@@ -13,8 +13,8 @@ from holdfast.errors import HoldfastError
 from holdfast.keys.operators import OPERATOR, user_of
 from holdfast.keys.pins import Pins
 from holdfast.local.facts import KEYS_TAG
+from holdfast.wire import MAX_PAYLOAD_BYTES
 
-MAX_PAYLOAD = 512 * 1024
 ROUTES_FILE = "routes.conf"
 
 _ROUTE_PINGS = {
@@ -58,7 +58,7 @@ def render(
         f"host: {quote(listen_host(cluster, place))}",
         f"port: {here.bus.client_port}",
         f"http: {quote(f'{monitor_host(here.address)}:{here.bus.monitor_port}')}",
-        f"max_payload: {MAX_PAYLOAD}",
+        f"max_payload: {MAX_PAYLOAD_BYTES}",
         "max_connections: 512",
         "max_subscriptions: 1000",
         "max_pending: 16MB",

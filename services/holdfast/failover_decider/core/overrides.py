@@ -34,8 +34,9 @@ from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.state import Cause, NodeView, OverridesView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import MAX_MARKS, OVERRIDES_KEY, Mark, Overrides, Switchover, utc
+from holdfast.prose import fitted
 from holdfast.structs import replace
-from holdfast.wire import Suspend
+from holdfast.wire import MAX_RECORD_BYTES, Suspend
 
 WRITE_AGAIN = 0.5
 STORE_LEFT_EVERY = 60.0
@@ -156,6 +157,8 @@ def _write(step: Step, marks: list[Mark], switchovers: list[Switchover] | None =
     view = step.state.overrides
     kept = view.stored.switchovers if switchovers is None else switchovers
     wanted = Overrides(marks=marks, switchovers=kept, event=step.first_owed())
+    # The leader recognises its write by comparison, so the store must not abridge it later.
+    wanted = fitted(wanted, MAX_RECORD_BYTES)
     _set(step, replace(view, writing=wanted, in_flight=True))
     step.do(WriteOverrides(wanted, view.revision))
 

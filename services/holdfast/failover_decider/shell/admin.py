@@ -13,8 +13,6 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-import msgspec
-
 from holdfast import clock
 from holdfast.applied import restarts
 from holdfast.applied.cluster_file import one_line
@@ -24,7 +22,7 @@ from holdfast.bus.requests import Gate
 from holdfast.config import ClusterFile
 from holdfast.config.comparison import same
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import Health, service_entity
+from holdfast.events.fields import service_entity
 from holdfast.failover_decider.core.differences import Standby
 from holdfast.failover_decider.core.messages import (
     FenceAsked,
@@ -48,11 +46,9 @@ from holdfast.fence_agents.check import check_devices
 from holdfast.keys.confirmation import ConfirmationError, verify
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.ownership import Phase
-from holdfast.probes import explanatory
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import (
-    MAX_MESSAGE_BYTES,
     AdminRequest,
     Begun,
     ClearRequest,
@@ -63,7 +59,6 @@ from holdfast.wire import (
     PreflightReply,
     Refused,
     ScheduleRequest,
-    SignalSummary,
     SnapshotReply,
     SnapshotRequest,
     StatusReply,
@@ -95,24 +90,6 @@ MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
 FromNodes = TryReply | SurveyReply | ObservationsReply
 Reply = StatusReply | StandbysReply | Begun | Refused | SnapshotReply | FromNodes | Applying
-
-
-def fitting(reply: StatusReply) -> StatusReply:
-    """The status within one message. Each node's signals may fill most of one, so the least
-    important are left out; `holdfast health` has them all. Rehearsals are left out before them."""
-
-    def importance(signal: SignalSummary) -> tuple[bool, bool]:
-        return explanatory(signal.probe), signal.state is not Health.FAILED
-
-    troubled = sorted(reply.rehearsals, key=lambda one: (one.outcome != "failed", not one.overdue))
-    while reply.rehearsals and len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
-        reply = replace(reply, rehearsals=troubled[: len(reply.rehearsals) * 3 // 4])
-    most = max((len(node.signals) for node in reply.nodes), default=0)
-    while most and len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
-        most = most * 3 // 4
-        nodes = [replace(n, signals=sorted(n.signals, key=importance)[:most]) for n in reply.nodes]
-        reply = replace(reply, nodes=nodes)
-    return reply
 
 
 async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
@@ -303,7 +280,7 @@ class Admin:
                 return standbys(self._state(), clock.monotonic())
             case StatusRequest(brief=brief):
                 reply = status(self._state(), clock.monotonic(), time.time(), brief=brief)
-                return fitting(replace(reply, overridden=list(self._rt.overridden)))
+                return replace(reply, overridden=list(self._rt.overridden))
             case GroupRequest():
                 if not await self._preflight_first(request):
                     return Refused(reason=SEARCHING, transient=True)
@@ -330,7 +307,7 @@ class Admin:
             case LeadRequest():
                 reply = status(self._state(), clock.monotonic(), time.time())
                 self._feed(LeadAsked(request))
-                return fitting(reply)
+                return reply
 
     async def _preflight_first(self, request: GroupRequest) -> bool:
         """Run a preflight on each of the group's nodes that supports it: whether each could run

@@ -19,7 +19,7 @@ from holdfast.failover_decider.shell.admin import MOST_PROBLEMS, Admin
 from holdfast.fence_agents.check import check_devices
 from holdfast.local import gatherer
 from holdfast.service import Runtime
-from holdfast.wire import MAX_MESSAGE_BYTES, Refused
+from holdfast.wire import Refused
 from holdfast.wire.inspections import (
     PIECE_BYTES,
     ClockReply,
@@ -86,9 +86,7 @@ class Inspections:
                 facts, devices = await asyncio.gather(running.gather(plan), self._devices())
         except HoldfastError as error:
             return Refused(reason=error.problem)
-        reply = FactsReply(facts=facts, devices=devices)
-        fits = len(msgspec.json.encode(reply)) <= MAX_MESSAGE_BYTES
-        return reply if fits else Refused(reason="its facts do not fit into one message")
+        return FactsReply(facts=facts, devices=devices)
 
     async def _devices(self) -> list[DeviceProblem]:
         if self._rt.place not in self._rt.cluster.cluster.all_voters():

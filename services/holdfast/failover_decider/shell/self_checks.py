@@ -6,10 +6,12 @@ A problem that lasts is a signal, and the voter's notice, which fails `status`.
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable
+from functools import partial
 from pathlib import Path
 
 from holdfast import clock
 from holdfast.bus.bus import BusError
+from holdfast.bus.losses import describe_loss
 from holdfast.codes import SentCode, code_of
 from holdfast.config.web import own_certificate
 from holdfast.events.fields import Health, Layer, service_entity
@@ -69,6 +71,8 @@ class SelfChecks:
         if rt.place not in rt.cluster.nodes:  # a host has a monitor for that
             checks[ProbeName.FILES] = lambda: asyncio.to_thread(self._own_files)
             checks[ProbeName.REBOOT] = lambda: asyncio.to_thread(self._at_reboot)
+            lost = partial(asyncio.to_thread, describe_loss, rt.home.state, rt.place)
+            rt.spawn(self._run(ProbeName.MESSAGES, lost, EVERY, WHILE_WRONG, 0.0), "messages")
         for probe, check in checks.items():
             rt.spawn(self._run(probe, check, EVERY, WHILE_WRONG), probe)
         ports = self._run(ProbeName.PORTS, self._ports, PORTS_EVERY, PORTS_WHILE_WRONG)

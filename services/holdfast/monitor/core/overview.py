@@ -3,31 +3,24 @@
 from collections import Counter
 from collections.abc import Iterable
 
-import msgspec
-
 from holdfast.events.fields import Health
 from holdfast.monitor.core.observation import Observation
-from holdfast.monitor.core.signals import BADNESS, MAX_PULSE_BYTES, MAX_REASON, State
+from holdfast.monitor.core.signals import MAX_REASON, State
 from holdfast.wire.observations import MAX_OBSERVED, ObservationsReply, Observed
+from holdfast.wire.pulses import BADNESS
 
 MAX_SOUND_REASON = 160
 """Characters of the reason of a result that is ok, of which a node has hundreds."""
 
 
 def overview(state: State, latest: Iterable[Observation]) -> ObservationsReply:
-    """The latest observations, within one message. What is ok is left out first."""
+    """The latest observations, up to MAX_OBSERVED. What is ok is left out first."""
     found = [_observed(state, seen) for seen in latest]
     worst_first = sorted(found, key=lambda one: (BADNESS[one.state], one.supported))
-    room, fitting = MAX_PULSE_BYTES, 0
-    for one in worst_first[:MAX_OBSERVED]:
-        room -= len(msgspec.json.encode(one)) + 1
-        if room < 0:
-            break
-        fitting += 1
     return ObservationsReply(
         node=state.observer,
-        observed=worst_first[:fitting],
-        left_out=dict(Counter(one.layer for one in worst_first[fitting:])),
+        observed=worst_first[:MAX_OBSERVED],
+        left_out=dict(Counter(one.layer for one in worst_first[MAX_OBSERVED:])),
     )
 
 

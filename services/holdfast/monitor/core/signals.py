@@ -16,12 +16,10 @@ from holdfast.events.health import HealthSignal
 from holdfast.ids import Mint
 from holdfast.monitor.core.observation import Observation
 from holdfast.wire import SignalSummary
+from holdfast.wire.pulses import BADNESS, select_for_pulse
 
 MAX_REASON = 300
 """Characters of a reason, so that a full pulse stays within a message."""
-MAX_PULSE_SIGNALS = 64
-MAX_PULSE_BYTES = 48 * 1024
-BADNESS = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
 
 
 class Series(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +92,7 @@ def forget(state: State, entity: str) -> State:
 
 
 def pulse_signals(state: State) -> list[SignalSummary]:
-    """Every signal that is not ok, worst first, then oldest; bounded in number and in bytes."""
+    """Every signal that is not ok, worst first, then oldest, as far as a pulse has room."""
     shown = [
         signal
         for probes in state.entities.values()
@@ -102,14 +100,7 @@ def pulse_signals(state: State) -> list[SignalSummary]:
         if (signal := series.shown) is not None
     ]
     shown.sort(key=lambda signal: (BADNESS[signal.state], signal.since, signal.event))
-    room = MAX_PULSE_BYTES
-    chosen: list[SignalSummary] = []
-    for signal in shown[:MAX_PULSE_SIGNALS]:
-        room -= len(msgspec.json.encode(signal)) + 1
-        if room < 0:
-            break
-        chosen.append(signal)
-    return chosen
+    return select_for_pulse(shown)
 
 
 def _fails_otherwise(series: Series, seen: Observation) -> bool:

@@ -19,7 +19,7 @@ from holdfast.notifier.core.troubles import time_of
 from holdfast.notifier.shell.record import Record
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
-from holdfast.wire import MAX_MESSAGE_BYTES, Refused
+from holdfast.wire import Refused
 from holdfast.wire.changes import request_event
 from holdfast.wire.notifier import (
     Acknowledgement,
@@ -72,10 +72,7 @@ class Requests:
         troubles = schedule.open_troubles(self._record.known, self._rt.cluster, self._record.now())
         if isinstance(request, AcknowledgeRequest):
             return await self._acknowledge(request, troubles)
-        reply = TroublesReply(place=self._rt.place, troubles=troubles)
-        while len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
-            reply.troubles.pop()
-        return reply
+        return TroublesReply(place=self._rt.place, troubles=troubles)
 
     async def _acknowledge(
         self, request: AcknowledgeRequest, troubles: list[OpenTrouble]

@@ -8,7 +8,6 @@ import contextlib
 import logging
 from collections.abc import Callable, Mapping
 
-import msgspec
 from msgspec import UNSET
 
 from holdfast import clock
@@ -29,11 +28,8 @@ from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import SocketWatchdog, device
 from holdfast.recovery.shell.readiness.poller import Readiness
 from holdfast.service import Runtime
-from holdfast.structs import replace
 from holdfast.wire import (
-    MAX_MESSAGE_BYTES,
     Acknowledged,
-    GroupReport,
     RecoveryPulse,
     Watch,
     WatchdogReport,
@@ -131,14 +127,6 @@ class WatchdogSignals:
         self._emit(draft)
 
 
-def fitting(reports: list[GroupReport]) -> list[GroupReport]:
-    """Without their rehearsals, if those could make the pulse too long to be sent."""
-    rehearsed = any(one.rehearsal for one in reports)
-    if rehearsed and len(msgspec.json.encode(reports)) > MAX_MESSAGE_BYTES * 3 // 4:
-        return [replace(one, rehearsal=UNSET) for one in reports]
-    return reports
-
-
 def _in_virtual_machine(rt: Runtime) -> bool:
     """Whether a hypervisor shows below this node. A simulated watchdog marks a simulated host."""
     watchdog = rt.cluster.nodes[rt.place].watchdog
@@ -217,7 +205,7 @@ class Reporter:
                 )
                 if not reply.ok:
                     _log.error("the monitor refuses to watch: %s", reply.error)
-            except BusError as error:
+            except BusError as error:  # the monitor reports it if no list reaches it
                 _log.debug("the monitor did not answer: %s", error.problem)
             self._monitored = groups
             self._watch_ended.set()
@@ -250,17 +238,14 @@ class Reporter:
             await asyncio.sleep(self._rt.timing.renew_every)
 
     def _watch(self) -> Watch:
-        """With the processes of as many resources as fit into one message."""
-        watch = Watch(node=self._rt.place, boot=self._rt.boot, resources=self._watched)
         throttles = {n: one.throttle() for n, one in self.actors.items() if n in self._migrating}
-        watch = replace(watch, migrating=throttles or UNSET)
-        processes = [one for actor in self.actors.values() for one in actor.processes()]
-        while processes:
-            whole = replace(watch, processes=processes)
-            if len(msgspec.json.encode(whole)) <= MAX_MESSAGE_BYTES:
-                return whole
-            processes = processes[: len(processes) * 3 // 4]
-        return watch
+        return Watch(
+            node=self._rt.place,
+            boot=self._rt.boot,
+            resources=self._watched,
+            processes=[one for actor in self.actors.values() for one in actor.processes()],
+            migrating=throttles or UNSET,
+        )
 
     def _pulse(self) -> RecoveryPulse:
         return RecoveryPulse(
@@ -269,7 +254,7 @@ class Reporter:
             now=clock.monotonic(),
             term=self._lease.term,
             lease_valid=self._lease.tenure.held,
-            groups=fitting([actor.report() for actor in self.actors.values()]),
+            groups=[actor.report() for actor in self.actors.values()],
             watchdog=self._watchdog.report(),
             machine=machine.described(),
             virtual=self._virtual or UNSET,

@@ -1,4 +1,4 @@
-"""The probes `service`, `files` and `reboot`: what a failover needs of Holdfast on this node.
+"""The probes `service`, `files`, `reboot` and `messages`: what a failover needs of Holdfast here.
 
 Their layer is the top one, so they never move a group that runs well.
 """
@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
+from holdfast.bus.losses import describe_loss
 from holdfast.config.model import ClusterFile
 from holdfast.config.web import own_certificate
 from holdfast.events.fields import Health, Layer, service_entity
@@ -56,7 +57,9 @@ class OwnServicesProbe:
         problem = self._files.problem(mounts=mounts) or missing_for_page(self._node, page)
         at_reboot = self._reboot.problem(host=True, notifies=is_alive(self._state, "notifier"))
         reboot = host_subject(self._node, ProbeName.REBOOT, Layer.APPLICATION)
+        messages = host_subject(self._node, ProbeName.MESSAGES, Layer.APPLICATION)
         return [
+            _seen(messages, describe_loss(self._state, self._node), "none was lost", hold=0.0),
             _seen(self.subject, problem, "they are in order"),
             _seen(reboot, at_reboot, "nothing is seen to hinder its return after a reboot"),
             self._service("recovery", needed=True),
@@ -81,7 +84,7 @@ class OwnServicesProbe:
         return _seen(subject, problem, f"{name} runs" if expected else f"{name} is not expected")
 
 
-def _seen(subject: Subject, problem: str, well: str) -> Observation:
+def _seen(subject: Subject, problem: str, well: str, hold: float = LASTS) -> Observation:
     if problem:
-        return subject.seen(Health.DEGRADED, problem, hold=LASTS)
+        return subject.seen(Health.DEGRADED, problem, hold=hold)
     return subject.seen(Health.OK, well)

@@ -55,7 +55,9 @@ class ProcessProbe:
 
 
 def _has_ended(pidfd: int) -> bool:
-    return bool(select.select([pidfd], [], [], 0)[0])
+    poller = select.poll()  # `select` takes no descriptor above 1023
+    poller.register(pidfd, select.POLLIN)
+    return bool(poller.poll(0))
 
 
 async def _readable(pidfd: int) -> None:
