@@ -8,7 +8,6 @@ import signal
 import subprocess
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, settings
@@ -20,9 +19,9 @@ from holdfast.config.model import ProcessResource
 from holdfast.console.protect import port_check
 from holdfast.events.fields import Health
 from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck, TcpCheck
-from holdfast.local.listeners import Listener
 from holdfast.parsing.text import TextError
 from holdfast.structs import replace
+from tests.support.examined import examined
 from tests.support.freezing import freeze
 from tests.support.nats import free_ports
 from tests.support.program import open_folder
@@ -258,8 +257,7 @@ async def test_protect_finds_the_password_as_redis_reads_it(tmp_path, monkeypatc
     text = f"requirepass first\r\n  RequirePass {written}\r\n# requirepass foobared\r\n"
     file.write_text(text, encoding="latin-1")
     async with redis(tmp_path, "--include", file) as (process, check, _):
-        listeners = [Listener(check.port, "tcp", HOST)]
-        found = SimpleNamespace(listeners=listeners, pids=[process.pid], read=[])
+        found = examined(process.pid)
         expected = RedisCheck(host=HOST, port=check.port, password_file=str(file))
         assert await port_check.choose(found, None) == ([expected], [])
         file.unlink()

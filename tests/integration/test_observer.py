@@ -103,4 +103,3 @@ async def test_a_port_is_known_by_how_it_opens(tmp_path, tls, greeting, reply, e
         result = await checks.run(HandshakeCheck(host=host, port=port, tls=tls, deadline=deadline))
     assert (result.ok, result.slow) == (bool(greeting), not greeting)
     assert not (greeting and heard)
-    assert (b"Host" in b"".join(heard)) == ("status" in expected)

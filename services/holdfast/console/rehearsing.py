@@ -15,6 +15,7 @@ from holdfast.codes import Code
 from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.rehearsals import FollowRequest, Progress, RehearseRequest, Result
+from holdfast.wire.surveys import Endpoint
 
 REPLY_WITHIN = 5.0
 DELIVER_WITHIN = 5.0
@@ -45,10 +46,19 @@ class Rehearsed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def rehearse(
-    bus: Bus, group: str, node: str, run: str = "", on_step: Callable[[str], object] | None = None
+    bus: Bus,
+    group: str,
+    node: str,
+    run: str = "",
+    on_step: Callable[[str], object] | None = None,
+    *,
+    identify: list[Endpoint] | None = None,
 ) -> Rehearsed:
     """Rehearse a group on a node. A cancellation, as by Ctrl-C, ends the rehearsal there too."""
-    return await _Follower(bus, group, node, on_step or str).follow(run)
+    request = RehearseRequest(
+        group=group, run=run, identify=identify or msgspec.UNSET, operator=getpass.getuser()
+    )
+    return await _Follower(bus, group, node, on_step or str).follow(request)
 
 
 class _Follower:
@@ -57,8 +67,8 @@ class _Follower:
         self._progress = Progress(rehearsal="", incident="")
         self._cancelled = False
 
-    async def follow(self, run: str) -> Rehearsed:
-        work = asyncio.create_task(self._rehearse(run))
+    async def follow(self, request: RehearseRequest) -> Rehearsed:
+        work = asyncio.create_task(self._rehearse(request))
         try:
             result = await asyncio.shield(work)
         except asyncio.CancelledError:
@@ -75,9 +85,9 @@ class _Follower:
             leftover=self._progress.leftover,
         )
 
-    async def _rehearse(self, run: str) -> Result:
-        who = getpass.getuser()
-        if refused := await self._begin(RehearseRequest(group=self._group, run=run, operator=who)):
+    async def _rehearse(self, asked: RehearseRequest) -> Result:
+        who = asked.operator
+        if refused := await self._begin(asked):
             return refused
         seen, heard = 0, monotonic()
         while self._progress.result is None:

@@ -4,23 +4,27 @@ import asyncio
 import os
 import socket
 from collections.abc import Iterable, Sequence
-from ipaddress import ip_interface
+from ipaddress import ip_address, ip_interface
 from itertools import islice
 from typing import TypeGuard
 
 import msgspec
 
-from holdfast.checks import certificates, databases, handshake
+from holdfast import clock
+from holdfast.checks import certificates, databases, handshake, names, servers
+from holdfast.checks.endpoints import answering
+from holdfast.checks.servers import Speaks
 from holdfast.kinds.address.section import AddressResource
-from holdfast.kinds.section import ResourceSection
+from holdfast.kinds.section import Check, HandshakeCheck, HttpCheck, ResourceSection
 from holdfast.kinds.setup import MOST_FILES, setup_of
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import compared, file_trees, image, listeners, written
-from holdfast.local.listeners import Listener
+from holdfast.local.listeners import ANY, Listener
 from holdfast.wire.behaviour import Behaviour, Opening, Served
+from holdfast.wire.surveys import Endpoint
 
 MOST_PORTS, MOST_PATHS, MOST_WORDS, LONGEST_PATH = 24, 32, 5000, 200
-LISTENS_FOR, ANSWERS_WITHIN = 1.0, 10.0
+LISTENS_FOR, ANSWERS_WITHIN, OPENS_WITHIN = 1.0, 10.0, 30.0
 _GATEWAY_ERRORS, _SERVER_ERROR, _PRIVILEGED = (502, 503, 504), 500, 1024
 
 
@@ -60,7 +64,11 @@ async def of_production(config: SystemdResource, group: Surroundings, *, asks: b
     async def served(port: int, protocol: str) -> Served:
         host, public = _reach(ports[port, protocol], group)
         asked = host and protocol == "tcp" and port not in spoken
-        opening = await handshake.discover(host, port) if asked else Opening()
+        opening = Opening()
+        if asked:
+            reached = [one for one in ports[port, protocol] if host in (one.loopback, one.host)]
+            own = await _checks_at(config.checks, reached or ports[port, protocol], group)
+            opening = await _opening(host, port, own, pids)
         shown = await certificates.served(host, port) if opening.tls else None
         return Served(
             port=port, protocol=protocol, public=public, opening=opening, certificate=shown
@@ -74,6 +82,53 @@ async def of_production(config: SystemdResource, group: Surroundings, *, asks: b
         named=_some(await named(config, group)),
         host_name=config.host_name or socket.gethostname(),
     )
+
+
+async def _opening(host: str, port: int, checks: list[Check], pids: set[int]) -> Opening:
+    """Return how production's port answers the protocols that it is known to speak.
+
+    Any other port is only listened to, since its server may store what it receives.
+    """
+    if any(isinstance(check, HttpCheck) for check in checks) or (
+        await asyncio.to_thread(servers.spoken, pids, port) is Speaks.HTTP
+    ):
+        return await handshake.discover(host, port, may_greet=False)
+    for check in checks:
+        if isinstance(check, HandshakeCheck) and check.tls:
+            like = Opening(tls=True, greeting="" if check.greeting else None)
+            return await handshake.repeat(host, port, like, ANSWERS_WITHIN)
+    return await handshake.greeting(host, port)
+
+
+async def _checks_at(
+    checks: Sequence[Check], sockets: Sequence[Listener], group: Surroundings
+) -> list[Check]:
+    """Return the checks that lead to these sockets, and not to the same port elsewhere."""
+    found = []
+    for check in checks:
+        if (at := names.endpoint(check)) and at[1] == sockets[0].port:
+            addresses = {address[0] for _, address in (await names.resolve(at[0], LISTENS_FOR))[0]}
+            here = {
+                one for one in addresses if one in group.addresses or ip_address(one).is_loopback
+            }
+            if any(one.host in addresses or (one.host in ANY and here) for one in sockets):
+                found.append(check)
+    return found
+
+
+async def identify(endpoints: Sequence[Endpoint]) -> dict[int, Opening]:
+    """Return how each port of a rehearsal's copy answers. One that never opens is left out."""
+    deadline, openings = clock.monotonic() + OPENS_WITHIN, {}
+
+    async def ask(at: Endpoint) -> None:
+        while not await answering(at):
+            if clock.monotonic() > deadline:
+                return
+            await asyncio.sleep(LISTENS_FOR / 4)
+        openings[at.port] = await handshake.discover(at.address, at.port)
+
+    await asyncio.gather(*map(ask, endpoints))
+    return openings
 
 
 async def compare_ports(

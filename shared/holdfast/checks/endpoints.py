@@ -10,12 +10,12 @@ from holdfast.wire.surveys import Endpoint
 
 ANSWERS_WITHIN = 2.0
 DATAGRAMS = 2
-"""One may be lost, and some servers set their socket up only after the first."""
+"""One may be lost."""
 _QUESTIONS = {
     53: b"HF\0\0\0\1\0\0\0\0\0\0\0\0\2\0\1",  # DNS: the root's name servers, without recursion
     123: b"\x23" + bytes(47),  # NTP: a client's request
 }
-"""By well-known UDP port, a harmless question. Any other port gets an empty line."""
+"""By UDP port, a question for a server that is known to speak that port's protocol."""
 
 
 async def answering(endpoint: Endpoint) -> str:
@@ -23,6 +23,8 @@ async def answering(endpoint: Endpoint) -> str:
     if endpoint.protocol == "tcp":
         check = TcpCheck(host=endpoint.address, port=endpoint.port, deadline=ANSWERS_WITHIN)
         return endpoint.address if (await checks.run(check)).ok else ""
+    if endpoint.port not in _QUESTIONS:
+        return ""
     loop = asyncio.get_running_loop()
     with contextlib.suppress(OSError):  # TimeoutError is one
         async with asyncio.timeout(ANSWERS_WITHIN):
@@ -33,7 +35,7 @@ async def answering(endpoint: Endpoint) -> str:
             link, _ = await loop.create_datagram_endpoint(lambda: _Listener(heard), family=family)
             with contextlib.closing(link):
                 for _ in range(DATAGRAMS):
-                    link.sendto(_QUESTIONS.get(endpoint.port, b"\n"), target)
+                    link.sendto(_QUESTIONS[endpoint.port], target)
                 source = await heard.get()
             return endpoint.address if source == target[0] else source
     return ""

@@ -16,13 +16,11 @@ from holdfast.http_client import unverified
 from holdfast.kinds.section import HandshakeCheck
 from holdfast.wire.behaviour import Opening
 
-GREETS_WITHIN, ANSWERS_WITHIN = 1.5, 2.5
+GREETS_WITHIN, ANSWERS_WITHIN = 1.5, 4.0
 """Seconds, while the protocol is unknown."""
-_UNKNOWN = 100
-"""As a status: the port may not speak HTTP. Other servers log a `Host` line as an attack."""
 _STATUS = re.compile(rb"HTTP/1\.\d ([1-5]\d\d)")
 _CODE = re.compile(rb"\d{3}(?=[ -])|(\+|-|\* )(OK|ERR|BYE)")
-_BAD_REQUEST = 400
+_OK, _BAD_REQUEST = 200, 400
 
 
 async def run(check: HandshakeCheck, prepare_within: float) -> CheckResult:
@@ -43,14 +41,29 @@ async def run(check: HandshakeCheck, prepare_within: float) -> CheckResult:
     return despite(doubts, CheckResult(ok=True, reason=f"{where} answers with {found}"))
 
 
-async def discover(host: str, port: int) -> Opening:
-    """How a port of an unknown protocol answers. A server that greets is sent nothing."""
-    plain = await _spoken(host, port, tls=False)
+async def greeting(host: str, port: int, *, tls: bool = False) -> Opening:
+    """Return how a server greets, if it does. Without `tls` it is sent nothing."""
+    return await repeat(host, port, Opening(tls=tls, greeting=""), GREETS_WITHIN)
+
+
+async def discover(host: str, port: int, *, may_greet: bool = True) -> Opening:
+    """Return how a port answers HTTP and TLS.
+
+    Another server might store these requests, so this is only for a port that is known to speak
+    HTTP, or for a throw-away copy.
+    """
+
+    async def spoken(*, tls: bool) -> Opening:
+        if may_greet and (heard := await greeting(host, port, tls=tls)) != Opening():
+            return heard
+        return await repeat(host, port, Opening(tls=tls, status=_OK), ANSWERS_WITHIN)
+
+    plain = await spoken(tls=False)
     if plain not in (Opening(), Opening(status=_BAD_REQUEST)):
         return plain
     if not (await repeat(host, port, Opening(tls=True), ANSWERS_WITHIN)).tls:
         return plain
-    return msgspec.structs.replace(await _spoken(host, port, tls=True), tls=True)
+    return msgspec.structs.replace(await spoken(tls=True), tls=True)
 
 
 async def repeat(host: str, port: int, like: Opening, within: float) -> Opening:
@@ -61,14 +74,6 @@ async def repeat(host: str, port: int, like: Opening, within: float) -> Opening:
     return Opening()
 
 
-async def _spoken(host: str, port: int, *, tls: bool) -> Opening:
-    found = await repeat(host, port, Opening(tls=tls, greeting=""), GREETS_WITHIN)
-    if found.greeting is not None:
-        return found
-    found = await repeat(host, port, Opening(tls=tls, status=_UNKNOWN), ANSWERS_WITHIN)
-    return await repeat(host, port, found, ANSWERS_WITHIN) if found.status else found
-
-
 async def _open(addresses: Addresses, port: int, like: Opening) -> Opening:
     reader, writer = await asyncio.open_connection(sock=await connect(addresses, port))
     plain = writer.transport
@@ -76,8 +81,7 @@ async def _open(addresses: Addresses, port: int, like: Opening) -> Opening:
         if like.tls:
             await writer.start_tls(unverified())
         if like.status:
-            host = b"" if like.status == _UNKNOWN else b"Host: localhost\r\n"
-            writer.write(b"GET / HTTP/1.0\r\n%b\r\n" % host)
+            writer.write(b"GET / HTTP/1.0\r\nHost: localhost\r\n\r\n")
             status = _STATUS.match(await reader.read(4096))
             return Opening(tls=like.tls, status=int(status[1]) if status else 0)
         if like.greeting is None:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from holdfast.config.model import Group, ProcessCheck, Resource, VolumeResource
 from holdfast.config.ordering import guest_of
 from holdfast.config.problem import Problem, did_you_mean
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
 from holdfast.parsing import durations
 from holdfast.structs import replace
@@ -29,6 +30,15 @@ def rehearsed(group: Group) -> Group:
             after = [other for other in resource.after if other not in without]
             resources[name] = replace(resource, checks=checks, after=after)
     return replace(group, resources=resources)
+
+
+def with_followed(group: Group) -> Group:
+    """Return the group with the unit that it follows as a resource, so that a copy is started."""
+    if not group.follows or not group.follows.unit:
+        return group
+    return replace(
+        group, resources=group.resources | {"follows": SystemdResource(unit=group.follows.unit)}
+    )
 
 
 def problems(name: str, group: Group) -> Iterator[Problem]:

@@ -10,7 +10,9 @@ from holdfast.events.fields import BootId, EventId, GroupName, Reason, Seconds
 from holdfast.events.rehearsals import Outcome, StepName
 from holdfast.limits import MAX_GROUPS
 from holdfast.prose import prose
+from holdfast.wire.behaviour import Opening
 from holdfast.wire.message import Change, Message
+from holdfast.wire.surveys import MOST, Endpoint
 
 LONGEST_COMMAND = 2000
 
@@ -47,6 +49,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     log: list[str] = []
     """The last lines that the failed resource wrote."""
     ran: Ran | None = None
+    openings: dict[int, Opening] | msgspec.UnsetType = msgspec.UNSET
+    """How the copy has answered at the ports of the request's `identify`."""
 
 
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
@@ -77,6 +81,9 @@ class RehearseRequest(Change, frozen=True, kw_only=True, tag="rehearse"):
     group: GroupName
     run: Annotated[str, Meta(max_length=LONGEST_COMMAND)] = ""
     """For `/bin/sh -c`, as root inside the sandbox, once the checks have passed."""
+    identify: Annotated[list[Endpoint], Meta(max_length=MOST)] | msgspec.UnsetType = msgspec.UNSET
+    """The copy is only asked what these TCP ports speak. That gives no verdict on the standby, so
+    the outcome is `interrupted` or `cannot`. Version 1.1.0 ignores this, and rehearses."""
 
 
 class FollowRequest(Change, frozen=True, kw_only=True, tag="follow_rehearsal"):

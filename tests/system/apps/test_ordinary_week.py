@@ -50,6 +50,30 @@ ARCHIVE = """
 printf '%s\\n' [Service] User=orders StateDirectory=archive WorkingDirectory=/var/lib/archive \\
     'ExecStart=/usr/bin/python3 -m http.server 8101' >/etc/systemd/system/archive.service
 """
+METER = """
+cat >/opt/meter.py <<'END'
+import http.server, os, socketserver, sys, threading
+port, records = int(sys.argv[1]), open(os.environ["STATE_DIRECTORY"] + "/records", "ab", 0)
+os.utime(records.name)
+class Lines(socketserver.StreamRequestHandler):
+    def handle(self):
+        while received := self.rfile.read1(): records.write(received)
+class Datagrams(socketserver.BaseRequestHandler):
+    def handle(self): records.write(self.request[0])
+class Page(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(502 if os.path.exists(f"/run/gone-{port}") else 200)
+        self.end_headers()
+socketserver.TCPServer.allow_reuse_address = True
+for server in (
+    socketserver.ThreadingTCPServer(("", port), Lines),
+    socketserver.UDPServer(("", port), Datagrams),
+    *(http.server.ThreadingHTTPServer(("", port + more), Page) for more in (1, 2)),
+): threading.Thread(target=server.serve_forever).start()
+END
+printf '%s\\n' [Service] StateDirectory=meter%i 'ExecStart=/usr/bin/python3 /opt/meter.py %i' \\
+    >/etc/systemd/system/meter@.service
+"""
 LEDGER = """
 echo 'import os, platform, time
 os.makedirs(f"/var/lib/ledger/db-{platform.node()}", exist_ok=True)
@@ -268,6 +292,34 @@ def test_openvpn_is_protected_only_if_clients_can_reach_it(week):
     assert dials()
     assert "shop,10.200.0." in week.beta.run("cat /var/log/openvpn/ipp.txt")
     week.site.holdfast("stop openvpn-server-shop")
+
+
+@pytest.mark.parametrize(("port", "options"), [(8200, "--move-data"), (8300, "--follow")])
+def test_a_meter_stores_nothing_of_holdfast_and_its_errors_are_told(week, port, options):
+    alpha, unit, group = week.alpha, f"meter@{port}", f"meter-{port}"
+    options += " --local-data" * (options == "--follow")
+    week.on_both(METER)
+    for host in week.site.hosts if "--follow" in options else [alpha]:
+        host.run(f"systemctl start {unit}")
+        week.answers(f"http://{host.address()}:{port + 1}/")
+    week.protect(unit, f"{options} --dry-run")
+    assert f"http on port {port + 1}" in week.protect(unit, options)
+    week.types(alpha, f"holdfast rehearse {group}")
+    week.site.until("healthy", lambda: group not in str(week.status()["wrong"]))
+
+    told, actions = len(week.messages), week.actions(group)
+    alpha.run(f"touch /run/gone-{port}")
+    week.told(f"{group}.*status 502", told)
+    assert "status 502" in str(week.status()["wrong"])
+    alpha.run(f"rm /run/gone-{port}")
+    week.site.until("its end", lambda: "status 502" not in str(week.status()["wrong"]))
+
+    week.protect(unit, f"{options} --http {port + 9}", code=2)
+    week.protect(unit, f"{options} --http {port + 2}")
+    assert f"127.0.0.1:{port + 2}/" in week.site.holdfast("config show")
+    assert week.actions(group) == actions
+    assert not alpha.run(f"cat /var/lib/meter{port}/records")
+    week.site.holdfast(f"stop {group}")
 
 
 def test_a_ledger_that_ignores_its_host_name_fails_its_rehearsal(week):

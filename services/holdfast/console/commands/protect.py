@@ -1,5 +1,6 @@
 """`holdfast protect`: finds the named service, shows its group, and takes it over."""
 
+import asyncio
 import os
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -13,7 +14,7 @@ from holdfast.client.terminal import Console, plain
 from holdfast.console.config import verified
 from holdfast.console.frame.endings import require_terminal
 from holdfast.console.frame.results import framed
-from holdfast.console.protect import following, routing
+from holdfast.console.protect import following, port_check, routing
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Found, as_name
 from holdfast.console.protect.guest.disks import Side
@@ -117,6 +118,9 @@ class Selection:
     any_firewall: bool = False
     """Confirm that clients reach the service on every node, although the cluster's machines do
     not."""
+    http: Annotated[tuple[int, ...], Parameter(negative=())] = ()
+    """A port that speaks HTTP or HTTPS, and is to get an HTTP check. It is needed only if the
+    command cannot find that out. You can repeat this flag."""
 
     def left(self) -> list[str]:
         """The paths of --leave, absolute."""
@@ -235,6 +239,9 @@ async def protect(
     where = which.find()
     found = await find_whole(service, selection)
     _check_options(found, address, selection, moving)
+    found = await asyncio.to_thread(
+        port_check.with_protocols, found, selection.http, dry_run=dry_run
+    )
     if follow:
         following.check_options(found, options)
     async with connected(where) as bus:
@@ -295,6 +302,7 @@ def _check_options(found: Found, address: str | None, selection: Selection, movi
             "--local-data": selection.local_data,
             "--any-host-name": selection.any_host_name,
             "--any-firewall": selection.any_firewall,
+            "--http": selection.http,
             "--data": moving.data,
             "--size": moving.size,
             "--filesystem": moving.filesystem != STAYING.filesystem,

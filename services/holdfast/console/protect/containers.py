@@ -10,7 +10,7 @@ import stat
 import psutil
 
 from holdfast.console.protect import processes
-from holdfast.console.protect.draft import Extra, Found
+from holdfast.console.protect.draft import Extra, Found, Inside
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
@@ -145,7 +145,12 @@ async def with_layers(found: Found, containers: list[tuple[Engine, Container]]) 
                 f"not all changed files of {one.called} are known ({why}): see `docker diff`"
             )
         extras += await asyncio.to_thread(_unmounted, one, changed[:MOST_CHANGES])
-    return dataclasses.replace(found, extras=extras, notes=notes)
+    published = {
+        (listener.port, listener.protocol): Inside(one.state.pid, port)
+        for _, one in containers
+        for listener, port in _published(one).items()
+    }
+    return dataclasses.replace(found, extras=extras, notes=notes, published=published)
 
 
 def _unmounted(one: Container, changed: list[str]) -> list[Extra]:
@@ -167,9 +172,16 @@ def _unmounted(one: Container, changed: list[str]) -> list[Extra]:
 def _listeners(one: Container) -> list[Listener]:
     if one.host_config.network_mode == "host":
         return processes.listeners(processes.family(one.state.pid))
-    return [
-        Listener(int(bound.host_port), inside.rpartition("/")[2], bound.host_ip or "0.0.0.0")
-        for inside, bindings in (one.host_config.port_bindings or {}).items()
-        for bound in bindings or []
+    return list(_published(one))
+
+
+def _published(one: Container) -> dict[Listener, int]:
+    """Return the container's own port for each one that it publishes on the host."""
+    bindings = {} if one.host_config.network_mode == "host" else one.host_config.port_bindings
+    return {
+        Listener(int(bound.host_port), protocol, bound.host_ip or "0.0.0.0"): int(port)
+        for inside, bounds in (bindings or {}).items()
+        for port, _, protocol in [inside.partition("/")]
+        for bound in bounds or []
         if bound.host_port.isdecimal() and int(bound.host_port)  # else the engine chooses one
-    ]
+    }

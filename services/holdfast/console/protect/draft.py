@@ -14,6 +14,7 @@ import tomlkit
 from tomlkit.exceptions import TOMLKitError
 from tomlkit.items import InlineTable
 
+from holdfast.checks.servers import Speaks
 from holdfast.config.load import understood
 from holdfast.console.config.validation import New
 from holdfast.errors import HoldfastError
@@ -45,6 +46,13 @@ class Extra(NamedTuple):
     file: str
     container: str = ""
     """The container whose own layer has the file."""
+
+
+class Inside(NamedTuple):
+    """Where a published port leads: a container's first process, and its own port."""
+
+    pid: int
+    port: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,6 +93,14 @@ class Found:
     """Sentences about what could not be found out."""
     companions: list["Found"] = field(default_factory=list)
     """Further units of the service."""
+    published: dict[tuple[int, str], Inside] = field(default_factory=dict)
+    """The ports that lead into its containers, by number and transport protocol."""
+    speaks: dict[tuple[int, str], Speaks] = field(default_factory=dict)
+    """What its ports are known to speak. Any other port is sent nothing."""
+    http: frozenset[int] = frozenset()
+    """The ports that the operator has named with --http."""
+    dry_run: bool = False
+    """No port is sent anything."""
 
     @property
     def members(self) -> list["Found"]:

@@ -18,6 +18,7 @@ from holdfast.console import verdict
 from holdfast.console.frame.endings import Unchanged, confirm
 from holdfast.console.protect import (
     firewalls,
+    further_checks,
     plan_text,
     port_check,
     preflight,
@@ -74,8 +75,12 @@ def refuse_takeover(cluster: ClusterFile, found: Found) -> None:
 async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     """Show the plan, ask, and apply it. Raises HoldfastError."""
     cluster, console = run.now.cluster(), run.console
-    _refuse_repetition(cluster, found, options)
-    draft, answers = await _drafted(run, found, options)
+    if group := _repeated(cluster, found, options):
+        if await further_checks.add_named(run.change(group), found, yes=run.yes):
+            return 0
+        raise Unchanged(f"the address of {group} follows {found.title} already")
+    chosen, advice = await _checks(found)
+    draft, answers = await _drafted(run, found, options, chosen)
     accepted = options.any_firewall
     draft = await firewalls.with_client_ports(run.bus, run.now.text, draft, accepted=accepted)
     closed, doubts = await firewalls.closed_ports(run.bus, run.now.text, draft, accepted=accepted)
@@ -91,7 +96,7 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     console.print(f"{found.title} keeps running on {', '.join(draft.nodes)}", style="bold")
     console.print("  only the address moves; Holdfast neither starts nor stops the service")
     (console if run.dry_run else run.details).print(f"\n{draft.section()}")
-    for warning in (*preflight.warnings(draft, answers), *doubts):
+    for warning in (*preflight.warnings(draft, answers), *advice, *doubts):
         console.print(printable(f"! {warning}"), style="yellow")
     plan_text.refuse(console, problems)
     await confirm("Protect it?", yes=run.yes, dry_run=run.dry_run, refused=bool(problems))
@@ -104,6 +109,7 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     except (HoldfastError, asyncio.CancelledError):
         await takeover.undo()
         raise
+    draft = replace(draft, checks=await further_checks.identify(takeover, [found]))
     tried = await reachability.trial(run.bus, new, draft)
     doubt = ", but clients may not reach it" if tried.fails else ""
     style = "bold yellow" if doubt else "bold green"
@@ -115,20 +121,19 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     return 0
 
 
-def _refuse_repetition(cluster: ClusterFile, found: Found, options: GroupOptions) -> None:
-    """Raises Unchanged if the address follows the unit already, and HoldfastError if a group
+def _repeated(cluster: ClusterFile, found: Found, options: GroupOptions) -> str | None:
+    """Return the group whose address follows the unit already. Raises HoldfastError if a group
     runs the unit."""
     if group := preflight.group_with(cluster, found.service):
         problem = f"the group {group} runs it on one node"
         cure = f"run `holdfast unprotect {group}` first, and start it on every node"
         raise HoldfastError(problem, place=found.title, cure=cure)
     group = preflight.group_with(cluster, options.address) if options.address else None
-    if group and group in followers(cluster, found.title):
-        raise Unchanged(f"the address of {group} follows {found.title} already")
+    return group if group and group in followers(cluster, found.title) else None
 
 
 async def _drafted(
-    run: Run, found: Found, options: GroupOptions
+    run: Run, found: Found, options: GroupOptions, chosen: list[Check]
 ) -> tuple[Draft, preflight.Answers]:
     cluster = run.now.cluster()
     group, nodes = options.group or as_name(found.name), options.nodes or list(cluster.nodes)
@@ -143,21 +148,21 @@ async def _drafted(
         nodes=list(dict.fromkeys([home, *nodes])),
         found=replace(found, notes=[]),
         address=options.address,
-        checks={found.title: await _checks(found)},
+        checks={found.title: chosen},
     )
     return draft, answers
 
 
-async def _checks(found: Found) -> list[Check]:
-    """Return the checks of a port that speaks HTTP, if there is one.
+async def _checks(found: Found) -> tuple[list[Check], list[str]]:
+    """Return the checks of the ports that speak HTTP, and what the operator should know of them.
 
     A proxy may pass any other connection on, to a server that bans clients which never log in.
     """
-    chosen, _ = await port_check.choose(found, None)
-    for check in chosen:
-        if isinstance(check, HttpCheck) and (at := endpoint(check)):
-            return [TcpCheck(host=at[0], port=at[1]), check]
-    return []
+    chosen, advice = await port_check.choose(found, None)
+    pages = [check for check in chosen if isinstance(check, HttpCheck)]
+    if pages and (at := endpoint(pages[0])):
+        return [TcpCheck(host=at[0], port=at[1]), *pages], advice
+    return [], advice
 
 
 def _problems(

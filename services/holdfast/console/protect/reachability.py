@@ -6,7 +6,6 @@ from ipaddress import ip_interface
 from typing import NamedTuple
 
 from holdfast.bus.bus import Bus
-from holdfast.checks.endpoints import answering
 from holdfast.config import ClusterFile
 from holdfast.console.protect.draft import Draft
 from holdfast.console.protect.surveying import ask
@@ -61,13 +60,10 @@ async def refusals(draft: Draft) -> list[str]:
     if draft.address is None or any(at.protocol == "tcp" for at in _endpoints(draft, "")):
         return []
     address = str(ip_interface(draft.address.address).ip)
-    # Some servers prepare their socket only when the first datagram has come.
-    suspects = await asyncio.to_thread(_blind, draft)
-    await asyncio.gather(*(answering(Endpoint("127.0.0.1", port, "udp")) for port in suspects))
     return [
         f"port {port}/udp would answer from this node's own address, which clients of {address} "
-        f"ignore: {_CURE.format(address=address)}, and restart it. If it sends no answers, give "
-        "--any-firewall"
+        f"ignore: {_CURE.format(address=address)}, and restart it. Some servers set that up only "
+        "for their first client. If it sends no answers, give --any-firewall"
         for port in sorted(await asyncio.to_thread(_blind, draft))
     ]
 
@@ -78,12 +74,16 @@ async def trial(bus: Bus, cluster: ClusterFile, draft: Draft) -> Trial:
     address = str(ip_interface(moving.address).ip) if moving else cluster.nodes[home].address
     endpoints = _endpoints(draft, address)
     near = [name for name, node in cluster.nodes.items() if name != home and not node.distant]
-    for node in near if endpoints else ():
-        proposal = Proposal(service=draft.found.service, reach=endpoints)
+    # A connection carries no data, but a datagram does.
+    known = {port for unit in draft.found.members for port in unit.speaks}
+    tried = [at for at in endpoints if at.protocol == "tcp" or (at.port, "udp") in known]
+    answers: dict[Endpoint, str | None] = dict.fromkeys(endpoints)
+    blind = await asyncio.to_thread(_blind, draft)
+    for node in near if tried else ():
+        proposal = Proposal(service=draft.found.service, reach=tried)
         if sources := (await ask(bus, proposal, [node]))[node].answers_from:
-            answers = dict(zip(endpoints, sources, strict=True))
-            return Trial(node, answers, await asyncio.to_thread(_blind, draft))
-    return Trial("", dict.fromkeys(endpoints))
+            return Trial(node, answers | dict(zip(tried, sources, strict=True)), blind)
+    return Trial("", answers, blind)
 
 
 def _endpoints(draft: Draft, address: str) -> list[Endpoint]:

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from holdfast.bus.bus import Bus
 from holdfast.client.configurations import Revision
@@ -10,7 +10,7 @@ from holdfast.client.connection import Target
 from holdfast.client.terminal import Console
 from holdfast.console.frame.endings import Refusal, Unchanged, confirm
 from holdfast.console.progress import roughly
-from holdfast.console.protect import addition, joining, plan_text, preflight
+from holdfast.console.protect import addition, further_checks, joining, plan_text, preflight
 from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.data_move import DataMove
 from holdfast.console.protect.draft import Draft, Found
@@ -84,6 +84,8 @@ class Run:
             if more and not await self._bring(takeover, more):
                 return 1
             moved = [*moved, *more]
+        checks = await further_checks.identify(takeover, draft.found.members)
+        takeover.draft = replace(takeover.draft, checks=checks)
         await conclude(
             takeover, moved, f"{moved[0] if len(moved) == 1 else 'FOLDER'}{KEPT}", proposed.jobs
         )
@@ -113,7 +115,19 @@ class Run:
 
     async def _amend(self, group: str, found: Found, options: GroupOptions) -> int:
         self.console.print(f"{found.title} is in the group {group} already")
-        change = GroupChange(
+        change = self.change(group)
+        checked = await further_checks.add_named(change, found, yes=self.yes)
+        paths = options.move.more if options.move else None
+        try:
+            return await self._add(change, found, paths, options.leave)
+        except Unchanged:
+            if not checked:
+                raise
+            return 0
+
+    def change(self, group: str) -> GroupChange:
+        """Return the means to change a group that exists."""
+        return GroupChange(
             self.bus,
             self.where,
             self.console,
@@ -122,9 +136,6 @@ class Run:
             command="protect",
             reason=self.reason,
             details=self.details,
-        )
-        return await self._add(
-            change, found, options.move.more if options.move else None, options.leave
         )
 
     async def _add(
@@ -161,6 +172,7 @@ class Run:
         if plan.used:
             await addition.move(change, found, plan, self.timeout, self.max_downtime)
             self.console.print(f"it runs with that on the volume; FOLDER{KEPT} is the original")
+        await further_checks.identify(change, [unit for unit, _ in new.units])
         return 0
 
     async def _confirm(self, problems: list[str], question: str = "Protect it?") -> None:

@@ -11,7 +11,8 @@ from holdfast.kinds.filesystem.task import Task as Filesystem
 from holdfast.kinds.folders.task import Task as Folders
 from holdfast.local.rehearsing import FOLDER
 from holdfast.recovery.behaviour import Surroundings
-from holdfast.wire.behaviour import Behaviour, Served
+from holdfast.wire.behaviour import Behaviour, Opening, Served
+from holdfast.wire.surveys import Endpoint
 from holdfast.wire.views import View
 
 MOST_LINKS = 40
@@ -33,7 +34,7 @@ class Mounted(msgspec.Struct, frozen=True):
     folders: Folders | None = None
 
 
-Verb = Literal["boot", "start", "alive", "check", "compare", "named", "log", "run"]
+Verb = Literal["boot", "start", "alive", "check", "compare", "named", "identify", "log", "run"]
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,6 +102,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     surroundings: Surroundings = Surroundings()
     ports: list[Served] = []
     """Of `compare`: those of production."""
+    endpoints: list[Endpoint] = []
+    """The ports for `identify`."""
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
@@ -119,6 +122,8 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     that the sandbox lacks."""
     code: int = 0
     """Of `run`, the exit code; of the build, the host's id of the sandbox's process 1."""
+    openings: dict[int, Opening] = {}
+    """The result of `identify`, by port."""
 
 
 class Examination(msgspec.Struct, frozen=True, kw_only=True):

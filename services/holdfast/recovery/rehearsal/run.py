@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import os
 import shutil
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -23,6 +23,7 @@ from holdfast.recovery.rehearsal.slice import Slice
 from holdfast.recovery.rehearsal.steps import Steps
 from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Result
+from holdfast.wire.surveys import Endpoint
 from holdfast.wire.views import View
 
 END_WITHIN, REMOVE_WITHIN = 10.0, 60.0
@@ -45,6 +46,7 @@ class Run:
         *,
         views: Iterable[View],
         command: str,
+        identify: Sequence[Endpoint] = (),
         hidden: Iterable[Path],
         progress: Callable[[str], None],
         look: Callable[[], Awaitable[list[View]]],
@@ -66,6 +68,8 @@ class Run:
             enlist=self._enlist,
         )
         try:
+            if identify:
+                return await steps.identify(identify)
             return await steps.take(command, production)
         finally:
             self.kill()

@@ -66,6 +66,8 @@ class Runner:
         if request.verb == "boot":
             await units.booted()
             return Reply()
+        if request.verb == "identify":
+            return Reply(openings=await behaviour.identify(request.endpoints))
         config: Resource = msgspec.json.decode(request.config, type=Resource)
         match request.verb:
             case "start":

@@ -5,7 +5,7 @@ import contextlib
 import itertools
 import os
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -31,6 +31,7 @@ from holdfast.recovery.rehearsal.verdict import Failed
 from holdfast.structs import replace
 from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Ran, Result
+from holdfast.wire.surveys import Endpoint
 from holdfast.wire.views import View
 
 CHECK_EVERY, COMPARE_EVERY = 0.1, 2.0
@@ -116,6 +117,18 @@ class Steps:
         untried = list(dict.fromkeys(map(str, self._untried)))
         code = next((text.code for text in self._untried if isinstance(text, Coded)), result.code)
         return replace(result, untried=untried, code=code, ran=self._passed.ran)
+
+    async def identify(self, ports: Sequence[Endpoint]) -> Result:
+        """Start the group, and try protocols on these ports. That passes no verdict on it."""
+        try:
+            await self._build()
+            await self._start_all()
+            self._progress("identify the ports")
+            reply = await self._ask("identify", within=3 * needs.PATIENCE, endpoints=ports)
+        except (Failed, Cannot, OSError) as error:
+            return Result(outcome="interrupted", reason=f"its ports were not identified: {error}")
+        reason = "it only had to find out what its ports speak"
+        return Result(outcome="interrupted", reason=reason, openings=reply.openings)
 
     async def _build(self) -> None:
         self._progress("build the sandbox")
@@ -294,7 +307,13 @@ class Steps:
         return msgspec.json.decode(ended.output, type=Traces)
 
     async def _ask(
-        self, verb: Verb, name: str = "", *, within: float = ASK_WITHIN, command: str = ""
+        self,
+        verb: Verb,
+        name: str = "",
+        *,
+        within: float = ASK_WITHIN,
+        command: str = "",
+        endpoints: Sequence[Endpoint] = (),
     ) -> Reply:
         request = Request(
             number=next(self._numbers),
@@ -309,6 +328,7 @@ class Steps:
             since=self._began.get(name, 0.0),
             surroundings=self._surroundings,
             ports=self._production.get(name, Behaviour()).ports,
+            endpoints=list(endpoints),
         )
         async with self._asking:
             return await self._sandbox.ask(request)

@@ -4,13 +4,14 @@ import asyncio
 import contextlib
 import importlib
 import logging
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
-from holdfast.config.rehearsing import rehearsed
+from holdfast.config.rehearsing import rehearsed, with_followed
 from holdfast.config.volume_check import volumes_of
 from holdfast.events.rehearsals import MOST_STEPS, Step
 from holdfast.local.stopping import end
@@ -20,6 +21,7 @@ from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire.behaviour import Behaviour
 from holdfast.wire.rehearsals import Progress, Result
+from holdfast.wire.surveys import Endpoint
 from holdfast.wire.views import (
     REPLY_WITHIN,
     CloseViews,
@@ -57,6 +59,8 @@ class Job:
         """Views may be open under its id."""
         self.compares = False
         """Production's behaviour is wanted, and has not arrived."""
+        self.identify: Sequence[Endpoint] = ()
+        """The ports whose protocol is all that the operator wants to know."""
         self._production: dict[str, Behaviour] = {}
         self._arrived = asyncio.Event()
         self._steps: list[tuple[str, float]] = []
@@ -144,9 +148,9 @@ class Job:
 
     async def _perform(self, cluster: ClusterFile, command: str) -> Result:
         rt, group = self._rt, self.pending.group
-        cluster = replace(
-            cluster, groups=cluster.groups | {group: rehearsed(cluster.groups[group])}
-        )
+        copy = rehearsed(cluster.groups[group])
+        copy = with_followed(copy) if self.identify else copy
+        cluster = replace(cluster, groups=cluster.groups | {group: copy})
         try:
             async with asyncio.timeout(PREPARE_WITHIN) as deadline:
                 run = await self.sandbox()
@@ -165,6 +169,7 @@ class Job:
                     rt.place,
                     views=opened.views,
                     command=command,
+                    identify=self.identify,
                     hidden=[rt.secrets, rt.home.state, rt.config_file],
                     progress=self.step,
                     look=self._views,

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from holdfast.clock import monotonic
 from holdfast.events import Draft, EventData
@@ -31,6 +31,7 @@ from holdfast.wire.rehearsals import (
     RehearseRequest,
     Result,
 )
+from holdfast.wire.surveys import Endpoint
 
 END_WITHIN = 3.0
 """Seconds for which a stop of recovery waits for the removal. Its successor does the rest."""
@@ -126,7 +127,9 @@ class Rehearsals:
         if busy := self._busy():
             return Refused(reason=busy, transient=True)
         asked = self._emit(request_event(request), request.group)
-        return await self._begin(request.group, request.run, asked).progress(0)
+        return await self._begin(
+            request.group, request.run, asked, request.identify or ()
+        ).progress(0)
 
     def take_turn(self, turn: RehearsalTurn) -> Acknowledged:
         """Begin a rehearsal that this node's own cluster file makes due; `ok` if one has begun."""
@@ -195,11 +198,14 @@ class Rehearsals:
         self._recent.append(self._job)
         return self._job
 
-    def _begin(self, group: str, command: str, asked: str | None) -> Job:
+    def _begin(
+        self, group: str, command: str, asked: str | None, identify: Sequence[Endpoint] = ()
+    ) -> Job:
         """`asked`: the event of an operator's request; None: the schedule begins it."""
         id = uuid7()
         job = self._take(Pending(id=id, group=group, incident=asked or id))
-        job.compares = any(map(is_service, self._rt.cluster.groups[group].resources.values()))
+        resources = self._rt.cluster.groups[group].resources.values()
+        job.identify, job.compares = identify, not identify and any(map(is_service, resources))
         started = RehearsalStarted(
             group=group, node=self._rt.place, trigger="operator" if asked else "schedule"
         )
