@@ -27,8 +27,12 @@ durations in `data` are measured on one machine's monotonic clock.
 **Trusting them.** Every producer chains its events: `sequence` counts, `previoushash` is the
 `hash` of the one before, and `hash` covers everything else. `causationid` names the event that
 directly caused this one. Every *action* leads back, cause by cause, to a *root*: a signal or an
-operator's request. `holdfast why` shows that, and `holdfast audit verify` checks both. The last
-event of each batch has its producer's `signature`, which [covers the chain](security.md#audit).
+operator's request. `holdfast why` shows that, and `holdfast audit verify` checks both. An event's
+`signature` is its producer's, and [covers the chain](security.md#audit) up to there.
+
+The `data` of every type also has `summary_hash`, through which `hash` covers `text`,
+`severitytext`, `severitynumber` and `group`. It is the SHA-256 of these four as a compact JSON
+object with sorted keys. Events of versions before 2.0.0 lack it.
 """
 
 

@@ -54,14 +54,14 @@ async def test_the_operator_reads_verifies_and_explains_the_record(
     assert [e.id for e in events] == [e.id for e in RECORD] * copies
     assert seen[-1] == (len(events), len(events))
     console = Console(record=True, width=100, file=io.StringIO())
-    assert await audit.verify(operator, console) == audit.SOUND
+    assert await audit.verify(operator, console, signed=False) == audit.SOUND
     assert "The record is verified" in console.export_text()
     held = next(e for e in RECORD if e.type == "holdfast.group_held.v1")
     assert why.explain(events, "ledger").id == held.correlationid
 
     forged = msgspec.structs.replace(RECORD[5], subject="node/forged")
     await _store(decider, [forged])
-    assert await audit.verify(operator, console) == audit.UNSOUND
+    assert await audit.verify(operator, console, signed=False) == audit.UNSOUND
     for bus in (decider, operator):
         await bus.close()
 

@@ -10,7 +10,7 @@ from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import heads as remembered
-from holdfast.client.configurations import Revision
+from holdfast.client.configurations import Revision, fetch_service_keys
 from holdfast.client.connection import (
     Target,
     Unreachable,
@@ -18,11 +18,11 @@ from holdfast.client.connection import (
 )
 from holdfast.client.leader import LEADER_WITHIN
 from holdfast.client.terminal import plain, warn
-from holdfast.console.config.verified import MEMORY, Verifier, known_operators
+from holdfast.console.config.verified import MEMORY, Verifier, current_operators, known_operators
 from holdfast.errors import HoldfastError
 from holdfast.events.audit import Finding, Kind, Report
 from holdfast.history import audit
-from holdfast.keys import operators
+from holdfast.keys import operators, service_keys
 from holdfast.keys.heads import place_of, read_keys
 from holdfast.keys.operators import Operators
 from holdfast.wire.audit import Heads, LossRequest
@@ -44,7 +44,7 @@ async def acknowledge(where: Target, places: list[str], reason: str) -> bool:
         console.print(Text(f"acknowledged: {one.kind} of {one.source}: {one.detail}"))
     if not lost:
         console.print(Text(f"The record shows no loss of {', '.join(places)} to acknowledge"))
-    if others := sum(one.kind is not Kind.UNSIGNED for one in set(report.findings) - set(lost)):
+    if others := len(set(report.findings) - set(lost)):
         note = f"Other findings remain ({others}): see `holdfast audit verify`"
         console.print(Text(note, "yellow"))
     return bool(lost)
@@ -71,7 +71,20 @@ def some_heads(heads: Sequence[Heads]) -> Sequence[Heads]:
 async def live_basis(bus: Bus, where: Target, saved: list[Heads]) -> audit.Basis:
     in_use = await _in_use(Verifier(bus, where))
     asked = await remembered.ask(bus, where.cluster.places())
-    return dataclasses.replace(stored_basis(where.secrets, saved + asked), in_use=in_use)
+    basis = dataclasses.replace(stored_basis(where.secrets, saved + asked), in_use=in_use)
+    return basis if basis.keys else await _with_offered_keys(bus, where.secrets, basis)
+
+
+async def _with_offered_keys(bus: Bus, secrets: Path, basis: audit.Basis) -> audit.Basis:
+    """A person's folder has no keys of services, so take the signed lists from a decider."""
+    try:
+        listed, offered = await current_operators(bus, secrets), await fetch_service_keys(bus)
+    except Unreachable:
+        return basis  # the report names what is missing
+    if not listed.serial:
+        return basis
+    keys = service_keys.accept(offered, listed.signer) if offered else None
+    return dataclasses.replace(basis, operators=listed, keys=keys)
 
 
 def stored_basis(secrets: Path | None, heads: list[Heads]) -> audit.Basis:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from typing import TypeVar
 
 import msgspec
 
@@ -15,6 +16,7 @@ from holdfast.config import ClusterFile
 from holdfast.config.load import understood
 from holdfast.errors import HoldfastError
 from holdfast.keys.operators import Operators
+from holdfast.keys.service_keys import KeyList
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (
     Applied,
@@ -27,6 +29,7 @@ from holdfast.wire.configurations import (
     PlaceRequest,
 )
 
+_T = TypeVar("_T")
 APPLY_TIMEOUT = 10.0
 """Seconds; storing one may have to wait for an election of the store."""
 FETCH_TIMEOUT = 4.0
@@ -99,11 +102,20 @@ async def fetch(bus: Bus, number: int = 0) -> Revision:
 
 async def fetch_operators(bus: Bus) -> Operators | None:
     """A decider's list of operators, not verified; None: it sent none. Raises Unreachable."""
-    reply = await _request(bus, ConfigurationRequest(operators=True))
+    return await _fetch_list(bus, ConfigurationRequest(operators=True), Operators)
+
+
+async def fetch_service_keys(bus: Bus) -> KeyList | None:
+    """Return a decider's unverified list of the services' keys, if any. Raises Unreachable."""
+    return await _fetch_list(bus, ConfigurationRequest(service_keys=True), KeyList)
+
+
+async def _fetch_list(bus: Bus, request: ConfigurationRequest, kind: type[_T]) -> _T | None:
+    reply = await _request(bus, request)
     if isinstance(reply, Refused):
         return None
     try:
-        return msgspec.json.decode(unpack(reply.packed), type=Operators)
+        return msgspec.json.decode(unpack(reply.packed), type=kind)
     except (NotApplicable, msgspec.DecodeError):
         return None
 

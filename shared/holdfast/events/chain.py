@@ -6,8 +6,11 @@ import msgspec
 
 from holdfast.events.envelope import (
     FIRST_PREVIOUS_HASH,
+    SUMMARY_HASH,
     Envelope,
+    Summary,
     compute_hash,
+    hash_summary,
     sequence_text,
 )
 from holdfast.events.registry import EventData, event_name, event_type
@@ -48,7 +51,8 @@ def seal(
     draft: Draft, head: ChainHead, *, source: str, time: str, traceparent: str | None = None
 ) -> tuple[Envelope, ChainHead]:
     """Give a draft its place in the producer's chain. Returns the envelope and the new head."""
-    severe = severity(draft.data)
+    summary = summarise(draft.data, draft.entity)
+    data = {**msgspec.to_builtins(draft.data), SUMMARY_HASH: hash_summary(summary)}
     unsealed = Envelope(
         id=draft.id,
         source=source,
@@ -62,20 +66,32 @@ def seal(
         previoushash=head.hash,
         hash="",
         traceparent=traceparent,
-        text=sentence(draft.data, draft.entity)[:MAX_TEXT],
-        severitytext=severe,
-        severitynumber=NUMBERS[severe],
-        group=group_named(draft),
-        data=msgspec.Raw(msgspec.json.encode(draft.data)),
+        data=msgspec.Raw(msgspec.json.encode(data)),
+        **summary,
     )
     sealed = msgspec.structs.replace(unsealed, hash=compute_hash(unsealed))
     return sealed, ChainHead(head.sequence + 1, sealed.hash)
 
 
+def summarise(data: EventData, entity: str) -> Summary:
+    """Derive the sentence, the severity and the group of an event about `entity`."""
+    level = severity(data)
+    return Summary(
+        text=sentence(data, entity)[:MAX_TEXT],
+        severitytext=level,
+        severitynumber=NUMBERS[level],
+        group=_group(data, entity),
+    )
+
+
 def group_named(draft: Draft) -> str | None:
     """The group that an event is about: its data says so, or else its entity."""
-    named = getattr(draft.data, "group", None)
-    kind, _, rest = draft.entity.partition("/")
+    return _group(draft.data, draft.entity)
+
+
+def _group(data: EventData, entity: str) -> str | None:
+    named = getattr(data, "group", None)
+    kind, _, rest = entity.partition("/")
     return named or (rest.partition("/")[0] if kind in ("group", "resource") else None)
 
 

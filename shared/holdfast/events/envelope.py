@@ -5,7 +5,7 @@ unknown type can still be stored, verified and shown.
 """
 
 import hashlib
-from typing import Annotated
+from typing import Annotated, TypedDict
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -17,8 +17,10 @@ MAX_EVENT_BYTES = 256 * 1024
 SEQUENCE_DIGITS = 16
 FIRST_PREVIOUS_HASH = "0" * 64
 TOLD = ("text", "severitytext", "severitynumber", "group")
-"""What follows from the rest, for readers' ease. No part of the hash: earlier versions, which do
-not know them, verify the same events."""
+"""The summary, which follows from the rest. The hash covers it through SUMMARY_HASH."""
+SUMMARY_HASH = "summary_hash"
+"""A key of `data`. Every version hashes all of `data`, so 1.1.0 computes the same `hash`, and the
+key cannot be removed unnoticed. Events of versions before 2.0.0 lack it."""
 SIGNING = ("signaturekey", "signature")
 """Added when the event is published, and no part of the hash either: see `holdfast.keys.heads`."""
 
@@ -58,7 +60,7 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=False):
         str,
         Meta(
             max_length=64,
-            description="SHA-256 of all but `text`, severity, `group` and the signature, in hex",
+            description="SHA-256 in hex, which covers all but the signature",
         ),
     ]
     traceparent: (
@@ -94,6 +96,20 @@ class MalformedEvent(HoldfastError):
     """Bytes that are not an envelope, are too large, or whose data does not fit its type."""
 
 
+class Summary(TypedDict):
+    """The fields of an envelope that TOLD names."""
+
+    text: str | None
+    severitytext: str | None
+    severitynumber: int | None
+    group: str | None
+
+
+class _SummaryHash(msgspec.Struct):
+    value: str | None = msgspec.field(default=None, name=SUMMARY_HASH)
+
+
+_summary_hash_decoder = msgspec.json.Decoder(_SummaryHash)
 _envelope_decoder: msgspec.json.Decoder[Envelope] = msgspec.json.Decoder(Envelope)
 
 
@@ -129,11 +145,36 @@ def compute_hash(envelope: Envelope) -> str:
     return hashlib.sha256(msgspec.json.encode(fields, order="sorted")).hexdigest()
 
 
+def summary_of(envelope: Envelope) -> Summary:
+    """Return the summary that an envelope carries."""
+    return Summary(
+        text=envelope.text,
+        severitytext=envelope.severitytext,
+        severitynumber=envelope.severitynumber,
+        group=envelope.group,
+    )
+
+
+def hash_summary(summary: Summary) -> str:
+    """Return the value of SUMMARY_HASH for an event with this summary."""
+    return hashlib.sha256(msgspec.json.encode(summary, order="sorted")).hexdigest()
+
+
+def stated_summary_hash(envelope: Envelope) -> str | None:
+    """Return the SUMMARY_HASH in an envelope's data, if it has one."""
+    try:
+        return _summary_hash_decoder.decode(envelope.data).value
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return None
+
+
 def hash_holds(envelope: Envelope) -> bool:
-    """Whether an envelope carries the hash that it must."""
+    """Whether an envelope carries the hash that it must, and the summary that this hash covers."""
+    if stated_summary_hash(envelope) not in (None, hash_summary(summary_of(envelope))):
+        return False
     try:
         return compute_hash(envelope) == envelope.hash
-    except (msgspec.DecodeError, RecursionError):
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         # Data is only skipped over when an envelope is read; here it proves to be no JSON.
         return False
 

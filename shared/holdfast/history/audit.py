@@ -46,11 +46,12 @@ async def verify(
     basis: Basis = NOTHING,
     *,
     as_json: bool = False,
-    signed: bool = False,
+    signed: bool | None = None,
 ) -> int:
     """Audit the stream or a file, print the verdict, return the exit code.
 
-    `signed`: what cannot be proved is a finding.
+    `signed`: whether a missing proof is a finding. With None it is, except that an export of a
+    version before 2.0.0 needs no keys or heads.
     """
     try:
         with _progress(console, shown=not as_json and console.is_terminal) as progress:
@@ -70,7 +71,7 @@ async def verify(
 
 
 async def audit(
-    source: Bus | Path, progress: event_log.Progress, basis: Basis, *, signed: bool = False
+    source: Bus | Path, progress: event_log.Progress, basis: Basis, *, signed: bool | None
 ) -> Report:
     """Read and audit the whole record. Raises RecordUnreadable."""
     if isinstance(source, Path):
@@ -85,7 +86,11 @@ async def audit(
         verdict.add_raw(stored.raw, place=stored.place)
     if (in_use := basis.in_use) is not None and in_use.number:
         verdict.explain(in_use.number, in_use.digest, in_use.doubt)
-    return verdict.report(signed=signed, least_size=EVENT_BYTES // 2)
+    return verdict.report(
+        signed=signed is not False,
+        least_size=EVENT_BYTES // 2,
+        excuse_earlier=signed is None and isinstance(source, Path),
+    )
 
 
 def to_json(report: Report) -> str:
@@ -128,6 +133,12 @@ def _unproven(report: Report) -> Iterator[str]:
         if producer.unsigned:
             runs = ", ".join(f"{first}-{last}" for first, last in producer.unsigned[:MAX_SHOWN])
             yield f"Not signed: {producer.source}, numbers {runs}"
+    if report.unproven_texts:
+        yield (
+            f"Not proved: the text, severity and group of {len(report.unproven_texts)} events of "
+            "earlier versions, which this version words differently. Read their `data` instead; "
+            "--json has their ids"
+        )
     if not report.keys_known:
         yield (
             "Not proved: whose keys signed the chains. Copy public_keys.json and pins.json from "
@@ -182,6 +193,7 @@ def _verdict(report: Report) -> Text:
         text = (
             f"The record is verified: {counted}, {chains} chain has a gap, every action has a cause"
         )
+        signed = signed and not report.unproven_texts
         text += ", every event is signed" if signed else "; not all is proved by signatures"
         return Text(text, "bold green" if signed and report.heads else "bold yellow")
     return Text(f"{len(report.findings)} findings in {counted}", "bold red")

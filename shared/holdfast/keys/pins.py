@@ -43,6 +43,8 @@ class Pins(msgspec.Struct, frozen=True, kw_only=True):
     """Places that were revoked or removed. They get no keys until they are admitted or added."""
     left: dict[str, str] = {}
     """By place, the address of the machine that it was moved from, which gets no keys either."""
+    keys_signature: str | msgspec.UnsetType = msgspec.UNSET
+    """See `holdfast.keys.service_keys`. It follows from the rest, so `revision` ignores it."""
 
     def of(self, holder: str) -> list[str]:
         """All listed pins of a holder."""

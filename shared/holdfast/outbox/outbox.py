@@ -5,8 +5,8 @@ them one at a time through JetStream with the event's id as Nats-Msg-Id, and rep
 is acknowledged; the server drops the duplicates that this makes. Nats-Expected-Last-Msg-Id is
 never sent: on nats-server 2.15 one mismatch makes a replicated stream unwritable for good.
 
-The last event of each batch is published with the producer's signature, which covers the chain up
-to there. So `emit` never signs, and a producer with nothing to say has nothing to sign.
+Each event is published with the producer's signature, which covers the chain up to there. So `emit`
+never signs, and an audit finds the chain's end signed at any moment.
 
 An event that a stored record owes may be in the spools of two services. The one that comes second
 takes it out of its chain.
@@ -162,7 +162,7 @@ class Outbox:
             if sequence > durable:
                 return
             if sequence > self._spool.cursor.head.sequence:
-                if sequence == durable and self._seed is not None:
+                if self._seed is not None:
                     raw = await asyncio.to_thread(_signed, envelope, raw, self._seed)
                 if not await self._publish(envelope, raw):
                     self._read = (self._spool.folder, 0)

@@ -63,6 +63,8 @@ class ConfigurationRequest(Message, frozen=True, kw_only=True, tag="configuratio
     number: Annotated[int, Meta(ge=0)] = 0
     operators: bool = False
     """Asks for the place's list of operators in `packed` instead of a cluster file."""
+    service_keys: bool = False
+    """Likewise, asks for the list of the services' keys. Version 1.1.0 ignores it."""
 
 
 class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_reply"):

@@ -43,7 +43,8 @@ async def test_a_cluster_that_is_gone_is_set_up_again_with_its_keys(
     await cluster.wait_active()
     assert (local.secrets / "operator" / "operator.nk").read_bytes() == key
     assert len((out / "record.jsonl").read_bytes().splitlines()) == events
-    audit = cluster.holdfast("audit", "verify", "--file", str(out / "record.jsonl"))
+    saved = ["--file", str(out / "record.jsonl"), "--heads", str(out / "secrets/heads.json")]
+    audit = cluster.holdfast("audit", "verify", *saved)
     code, said = await run(audit, timeout=60)
     assert code == 0, said
 

@@ -60,7 +60,7 @@ async def _verifies(cluster):
 
     async def passes():
         nonlocal found
-        found = await _findings(cluster.holdfast("audit", "verify", "--signed"))
+        found = await _findings(cluster.holdfast("audit", "verify"))
         return not found
 
     with contextlib.suppress(AssertionError):
@@ -80,7 +80,7 @@ async def _exports_are_evidence(cluster, folder):
     async def finds(events):
         (folder / "export").write_bytes(b"".join(encode_envelope(one) + b"\n" for one in events))
         given = ["--file", f"{folder}/export", "--heads", f"{folder}/heads", "--secrets", folder]
-        return await _findings([*HOLDFAST, "audit", "verify", "--signed", *map(str, given)])
+        return await _findings([*HOLDFAST, "audit", "verify", *map(str, given)])
 
     monitor, storage = _source(cluster, "beta", "monitor"), _source(cluster, "beta")
     assert await finds(record) == set()
@@ -91,6 +91,17 @@ async def _exports_are_evidence(cluster, folder):
         ("cut_tail", recovery),
         ("missing_producer", storage),
     }
+
+
+async def test_a_console_without_the_services_keys_gets_them_from_a_decider(cluster, tmp_path):
+    """A person's folder has the list of operators, and the console in Compose has not even that."""
+    await _do(cluster, "operator", "add", "ann")
+    shutil.move(cluster.local.secrets / "operator@ann", tmp_path / "ann")
+    shutil.copytree(cluster.local.secrets / "operator", tmp_path / "bare/operator")
+    await _verifies(cluster)
+    bare = ["--config", str(cluster.local.config), "--secrets", str(tmp_path / "bare")]
+    for folder in ["--state", str(tmp_path / "ann")], bare:
+        assert await _findings([*HOLDFAST, "audit", "verify", *folder]) == set()
 
 
 async def test_an_export_is_evidence_before_and_after_a_rotation(cluster, tmp_path):
@@ -186,5 +197,5 @@ async def test_an_edited_store_is_found_after_a_restart_and_retention_is_not(clu
         await _verifies(cluster)
 
         await api("UPDATE", settings | {"max_msgs": 5})
-        said = " ".join((await _do(cluster, "audit", "verify")).split())
+        said = " ".join((await _do(cluster, "audit", "verify", "--no-signed")).split())
         assert "dropped its oldest events" in said

@@ -150,7 +150,7 @@ def _file(tmp_path: Path, envelopes: list[Envelope], extra: bytes = b"") -> Path
 
 async def _verify(path: Path, *, as_json: bool = False) -> tuple[int, str]:
     console = Console(record=True, width=100, file=io.StringIO())
-    code = await audit.verify(path, console, as_json=as_json)
+    code = await audit.verify(path, console, as_json=as_json, signed=False)
     return code, console.export_text()
 
 

@@ -15,7 +15,7 @@ from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.provision import credentials
 from holdfast.console.provision import operators as listing
 from holdfast.errors import HoldfastError
-from holdfast.keys import confirmation, operators, signed_list
+from holdfast.keys import confirmation, operators, pins, service_keys, signed_list
 from holdfast.keys.confirmation import ConfirmationError, signed_with
 from holdfast.keys.operators import FILE, REGISTER
 from holdfast.structs import replace
@@ -160,3 +160,18 @@ def test_a_console_takes_a_newer_list_only_from_the_key_folder(folder: KeyFolder
     longer = replace(longer, signer=signed_list.public_key(seed))
     _, signature = signed_with(seed, lambda _: signed_list.signed(longer))
     assert not signed_list.supersedes(replace(longer, signature=signature), known, own)
+
+
+def test_a_person_accepts_only_the_signed_list_of_the_services_keys(folder: KeyFolder) -> None:
+    signer = operators.read(add(folder, "ann")).signer
+    place = folder.path / next(iter(folder.cluster.nodes))
+    listed = pins.read(place)
+    assert listed is not None
+    offered = service_keys.collect(place, listed)
+    accepted = service_keys.accept(offered, signer)
+    assert accepted is not None
+    assert accepted.current(
+        f"/c/{place.name}/monitor", signed_list.public_key(place / "monitor.nk")
+    )
+    forged = offered.register | {f"monitor@{place.name}": key_of(folder.path)}
+    assert service_keys.accept(replace(offered, register=forged), signer) is None

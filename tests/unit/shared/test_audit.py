@@ -90,11 +90,6 @@ def test_any_changed_field_is_noticed(victim: Envelope, name: str) -> None:
     assert kinds(findings) >= {Kind.BAD_HASH}
 
 
-def test_an_event_without_what_only_newer_versions_tell_verifies() -> None:
-    older = [replace(envelope, **dict.fromkeys(TOLD)) for envelope in RECORD]
-    assert verify_chains(older) == []
-
-
 def _rehashed(envelope: Envelope, **changes: object) -> Envelope:
     forged = replace(envelope, **changes)
     return replace(forged, hash=compute_hash(forged))

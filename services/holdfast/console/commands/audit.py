@@ -4,9 +4,10 @@ import contextlib
 import tempfile
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
+from cyclopts import Parameter
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
@@ -207,15 +208,14 @@ async def audit_verify(
     json: bool = False,
     file: Path | None = None,
     heads: Path | None = None,
-    signed: bool = False,
+    signed: Annotated[bool | None, Parameter(negative="--no-signed")] = None,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Check the event log for damage, forgery, gaps, forks and actions without a cause.
 
-    Signatures are checked against the public keys in the secrets folder, if there is one. To find
-    missing ends, each chain of events is compared with its head, the latest event that the places
-    remember. The log must hold a signed request for the configuration in use. The report also says
-    what is unsigned or cannot be proved.
+    Every chain of events must be signed with its service's key. To find missing ends, each chain is
+    compared with its head, the latest event that the notifiers remember. The log must hold a signed
+    request for the configuration in use.
 
     The command exits with 0 if nothing is wrong, 1 if something is, and 2 if the log cannot be
     read.
@@ -227,9 +227,11 @@ async def audit_verify(
     file
         Verify this output of `holdfast events --json` instead of the cluster's event log.
     heads
-        Also compare with this file, which `holdfast audit heads` wrote before the export.
+        Compare with this file, which `holdfast audit heads` wrote before the export.
     signed
-        Treat unsigned events, missing keys and missing heads as problems.
+        Unsigned events, missing keys and missing heads fail the audit, unless you give
+        `--no-signed`. An export of a version before 2.0.0 needs keys and heads only with
+        `--signed`.
     """
     console = Console()
     saved = remembered.read(heads) if heads else []
@@ -270,7 +272,7 @@ async def audit_acknowledge(
     """Acknowledge that events are missing because a place lost its disk or was restored.
 
     Your signed request is kept in the event log. It covers exactly the place's gaps, forks,
-    restarted chains and missing or unsigned ends that `audit verify --signed` finds now, and the
+    restarted chains and missing or unsigned ends that `audit verify` finds now, and the
     missing causes. It does not cover altered events or later losses.
 
     The command exits with 0 if the loss is acknowledged or there is none, and 2 after an error.

@@ -11,9 +11,11 @@ import msgspec
 
 from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.console.provision.files import write_changed
+from holdfast.console.provision.operators import SIGNER
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
-from holdfast.keys import operators, pins
+from holdfast.keys import operators, pins, service_keys
+from holdfast.keys.confirmation import signed_with
 from holdfast.keys.operators import REGISTER
 from holdfast.keys.pins import SYSTEM_TOKEN, Pins, pin_of
 from holdfast.parsing import text
@@ -76,6 +78,7 @@ def record(folder: Path, listed: Pins | None = None) -> None:
     if listed is not None:
         people = {*PEOPLE, *operators.read(folder).bus_users()}
         listed = _counted(folder, _with_certificates(folder, listed, places, people))
+        listed = _signed(folder, listed)
         write_changed(folder / pins.FILE, _formatted(listed), 0o644)
         # So that the console refuses the nats-server of a revoked place.
         _copy(folder, operators.OPERATOR, pins.FILE, 0o644)
@@ -165,12 +168,21 @@ def without(listed: Pins, keys: Collection[str]) -> Pins:
 
 def _counted(folder: Path, listed: Pins) -> Pins:
     """The list with the next revision, if anything has changed."""
-    state = hashlib.sha256(_formatted(replace(listed, revision=0, digest="")))
+    counted = replace(listed, revision=0, digest="", keys_signature=msgspec.UNSET)
+    state = hashlib.sha256(_formatted(counted))
     for path in (folder / name for name in _COUNTED):
         state.update(text.key_in(path) if path.exists() else b"")
     if state.hexdigest() == listed.digest:
         return listed
     return replace(listed, revision=listed.revision + 1, digest=state.hexdigest())
+
+
+def _signed(folder: Path, listed: Pins) -> Pins:
+    """Return the list with the signature by which a person's console accepts the services' keys."""
+    if not (folder / SIGNER).exists():
+        return listed
+    statement = service_keys.statement(service_keys.collect(folder, listed))
+    return replace(listed, keys_signature=signed_with(folder / SIGNER, lambda _: statement)[1])
 
 
 def _pin(certificate: bytes, place: str) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 import msgspec
 
 from holdfast.events import Envelope
+from holdfast.events.envelope import SUMMARY_HASH
 from holdfast.failover_decider.replay.gist import DECISIONS
 from holdfast.failover_decider.replay.run import Emitted, canonical_json
 
@@ -52,7 +53,7 @@ def compare(stretches: list[list[Emitted]], public: Iterable[Envelope]) -> Compa
             if envelope is None:
                 later = any(other.id in known for other in stretch[index + 1 :])
                 (missing if later or (seen and seen[-1] < last) else waiting).append(one.id)
-            elif canonical_json(msgspec.json.decode(envelope.data)) != one.data:
+            elif canonical_json(_decided(envelope)) != one.data:
                 altered.append(one.id)
             else:
                 compared += 1
@@ -70,3 +71,11 @@ def compare(stretches: list[list[Emitted]], public: Iterable[Envelope]) -> Compa
         unexplained=unexplained,
         altered=altered,
     )
+
+
+def _decided(envelope: Envelope) -> object:
+    """Return an event's data without the key that sealing has added."""
+    data = msgspec.json.decode(envelope.data)
+    if isinstance(data, dict):
+        data.pop(SUMMARY_HASH, None)
+    return data

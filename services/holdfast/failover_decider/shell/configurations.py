@@ -34,6 +34,7 @@ from holdfast.failover_decider.core.requests.configuration import (
 )
 from holdfast.failover_decider.core.state import State
 from holdfast.ids import uuid7
+from holdfast.keys import pins, service_keys
 from holdfast.keys.confirmation import ConfirmationError, check_signer, lately
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
@@ -175,8 +176,8 @@ class Configurations:
 
     async def get(self, request: ConfigurationRequest) -> ConfigurationReply | Refused:
         """The one that is asked for, and which there were."""
-        if request.operators:
-            return self._operators()
+        if request.operators or request.service_keys:
+            return self._key_list(of_services=request.service_keys)
         self._follow_keys()
         unsettled = await self._unsettled()
         if unsettled and not self.problem:
@@ -221,11 +222,16 @@ class Configurations:
         except NotApplicable:
             return 0
 
-    def _operators(self) -> ConfigurationReply | Refused:
+    def _key_list(self, *, of_services: bool) -> ConfigurationReply | Refused:
+        secrets = self._rt.secrets
         try:
-            text = msgspec.json.encode(self._rt.home.operators())
-            packed = pack(text, "the list of operators")
-        except NotApplicable as error:
+            text = msgspec.json.encode(
+                service_keys.collect(secrets, pins.read(secrets) or pins.Pins())
+                if of_services
+                else self._rt.home.operators()
+            )
+            packed = pack(text, "the list of keys")
+        except HoldfastError as error:
             return Refused(reason=one_line(error))
         return ConfigurationReply(number=0, digest=digest(text), packed=packed)
 

@@ -28,6 +28,7 @@ class Kind(StrEnum):
     MISSING_PRODUCER = "missing_producer"
     FALSE_SIGNATURE = "false_signature"
     UNSIGNED = "unsigned"
+    EDITED = "edited"
 
 
 def loss_id(*facts: str) -> str:
@@ -93,6 +94,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     acknowledged: list[Acknowledged] = []
     size: int = 0
     """Bytes that were read."""
+    unproven_texts: list[str] = []
+    """The ids of earlier versions' events whose text, severity or group cannot be confirmed."""
 
     @property
     def passed(self) -> bool:
@@ -141,6 +144,9 @@ CURES = {
     f"record. If the bus's store was lost: {_ACKNOWLEDGE}",
     Kind.FALSE_SIGNATURE: "it was forged, unless your public_keys.json and pins.json are older "
     "than the record: copy both from the folder of `holdfast init`",
-    Kind.UNSIGNED: "--signed demands this proof: see `Audit` in `holdfast manual security`",
+    Kind.UNSIGNED: "a proof is missing. For a file, give --heads and --secrets; for the cluster, "
+    "audit again when `holdfast status` is healthy. With --no-signed, the audit does without it",
+    Kind.EDITED: "this event was edited outside its hash: export the log again, and find out who "
+    "could write the bus's store or this file",
 }
 """What an operator does about each kind."""

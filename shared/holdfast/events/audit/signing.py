@@ -22,7 +22,10 @@ class Signing:
 
     def __init__(self, keys: ServiceKeys | None, memories: Iterable[Heads]) -> None:
         self._keys = keys
-        self._signatures: dict[str, tuple[str, str]] = {}
+        self._signers: dict[str, str] = {}
+        """By the hash of an event, the key whose signature fits it."""
+        self._misfits: dict[str, Finding] = {}
+        """By producer, the first signature that does not fit."""
         self._signed: set[str] = set()
         self._heads: set[Head] = set()
         self._vouched: set[str] = set()
@@ -54,9 +57,17 @@ class Signing:
         return not (self._current(source, key) or (self._keys and key in self._keys.former))
 
     def add(self, envelope: Envelope) -> None:
-        """Take one event in."""
-        if envelope.signature and envelope.signaturekey:
-            self._signatures.setdefault(envelope.hash, (envelope.signaturekey, envelope.signature))
+        """Take one event in. Every signature is verified, since no hash covers its fields."""
+        key, signature = envelope.signaturekey or "", envelope.signature or ""
+        if not (key or signature):
+            return
+        if fits(event_text(envelope.hash), key=key, signature=signature):
+            self._signers.setdefault(envelope.hash, key)
+        elif envelope.source not in self._misfits:
+            detail = f"number {envelope.sequence.lstrip('0')} is not what its producer signed"
+            self._misfits[envelope.source] = Finding(
+                kind=Kind.REWRITTEN, source=envelope.source, event=envelope.id, detail=detail
+            )
 
     def verify(self, chains: dict[str, Chain], ends: list[Head], *, begins: str) -> list[Finding]:
         """All that is wrong.
@@ -64,7 +75,7 @@ class Signing:
         `ends`: what acknowledgements name as left. `begins`: when the record begins, if older
         events were dropped.
         """
-        findings = list(self._false)
+        findings = [*self._false, *self._misfits.values()]
         for source in sorted(chains):
             findings += self._verify_signatures(source, chains[source])
         for head in sorted({*self._heads, *ends}, key=msgspec.structs.astuple):
@@ -72,31 +83,27 @@ class Signing:
         return findings
 
     def _verify_signatures(self, source: str, chain: Chain) -> Iterable[Finding]:
-        """From the end, so that a sound chain costs one verification. The first of each kind."""
-        found: dict[Kind, Finding] = {}
+        """Go from the end, since a signature covers all before it. Report the earliest fault."""
+        found = []
         for number in sorted(chain, reverse=True):
             for link in (one for one in chain[number] if one.hash_holds):
                 if link.hash not in self._signed and (wrong := self._judge(source, link)):
-                    kind, detail = wrong
-                    found[kind] = Finding(kind=kind, source=source, event=link.event, detail=detail)
+                    kind = Kind.FALSE_SIGNATURE
+                    found = [Finding(kind=kind, source=source, event=link.event, detail=wrong)]
                 if link.hash in self._signed:
                     self._signed.add(link.previous)
-        return found.values()
+        return found
 
-    def _judge(self, source: str, link: Link) -> tuple[Kind, str] | None:
+    def _judge(self, source: str, link: Link) -> str:
         """What is wrong with the signature of an event. Notes the event if that counts."""
-        if link.hash not in self._signatures:
-            return None
-        key, signature = self._signatures[link.hash]
-        if not fits(event_text(link.hash), key=key, signature=signature):
-            return Kind.REWRITTEN, f"number {link.sequence} is not what its producer signed"
+        if (key := self._signers.get(link.hash)) is None:
+            return ""
         foreign, vouched = self._foreign(source, key), link.hash in self._vouched
         if foreign and not vouched:
-            detail = f"number {link.sequence} is signed by {key}, which is not its producer's key"
-            return Kind.FALSE_SIGNATURE, detail
+            return f"number {link.sequence} is signed by {key}, which is not its producer's key"
         if self._current(source, key) or (vouched and not foreign):
             self._signed.add(link.hash)
-        return None
+        return ""
 
     def _compare(self, head: Head, chain: Chain, begins: str) -> Iterator[Finding]:
         there = chain.get(head.sequence, [])

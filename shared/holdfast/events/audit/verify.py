@@ -4,8 +4,10 @@ from collections.abc import Collection, Iterable, Iterator
 
 from holdfast.events.audit.causes import Causes
 from holdfast.events.audit.chains import Chains
+from holdfast.events.audit.earlier import EarlierEvents
 from holdfast.events.audit.findings import Acknowledged, Finding, Kind, Report
 from holdfast.events.audit.signing import Signing
+from holdfast.events.audit.stray_keys import describe_stray_key
 from holdfast.events.audit.words import Words
 from holdfast.events.envelope import Envelope, MalformedEvent, decode_envelope
 from holdfast.keys.heads import ServiceKeys, place_of
@@ -46,17 +48,25 @@ class Audit:
         self._causes = Causes()
         self._operators_known = operators is not None
         self._words = Words(operators)
+        self._earlier = EarlierEvents()
         self._unreadable: list[Finding] = []
+        self._edited: list[Finding] = []
 
     def add_raw(self, raw: bytes, *, place: str) -> None:
         """Take one stored message in. `place` says where it stood; nonsense is a finding."""
         self._size += len(raw)
         try:
-            self.add(decode_envelope(raw, place=place))
+            envelope = decode_envelope(raw, place=place)
         except MalformedEvent as error:
             self.events += 1
             self._unreadable.append(
                 Finding(kind=Kind.UNREADABLE, source=place, event="", detail=error.problem)
+            )
+            return
+        self.add(envelope)
+        if detail := describe_stray_key(raw):
+            self._edited.append(
+                Finding(kind=Kind.EDITED, source=envelope.source, event=envelope.id, detail=detail)
             )
 
     def add(self, envelope: Envelope) -> None:
@@ -69,6 +79,7 @@ class Audit:
         self._signing.add(envelope)
         self._causes.add(envelope)
         self._words.add(envelope)
+        self._earlier.add(envelope)
 
     def explain(self, number: int, digest: str, doubt: str = "") -> None:
         """After the last event: this configuration is in use, so a request must have led to it.
@@ -77,22 +88,32 @@ class Audit:
         """
         self._words.explain(number, digest, doubt, whole=self._whole)
 
-    def report(self, *, signed: bool = False, least_size: int = 0) -> Report:
+    def report(
+        self, *, signed: bool = False, least_size: int = 0, excuse_earlier: bool = False
+    ) -> Report:
         """What the record proves, and what it does not.
 
         `signed`: what cannot be proved is a finding. So is then a record that is not whole,
         although it has fewer bytes than `least_size`.
+        `excuse_earlier`: a record that only versions before 2.0.0 wrote needs no keys or heads,
+        since they demanded none. If neither is known, it needs only the signatures that they made.
         """
         producers, broken = self._chains.verify(whole=self._whole)
         chains, gaps = self._chains.links, {one.loss for one in broken} - {""}
         ends = [end for _, _, request in self._words.losses for end in request.ends]
         compared = self._signing.verify(chains, ends, begins=self._begins)
         broken += [one for one in compared if one.loss not in gaps]
+        self._earlier.trace_versions(chains)
+        broken += [*self._edited, *self._earlier.findings()]
         findings = self._unreadable + broken + self._causes.verify(oldest=self._oldest)
         findings += self._words.findings
         if signed:
-            findings += self._unproven(least_size)
-            findings += self._signing.demand(end for one in producers for end in one.ends)
+            excused = excuse_earlier and 0 < self._earlier.count == self.events
+            findings += self._unproven(least_size, excused=excused)
+            ends = [end for one in producers for end in one.ends]
+            if excused and not (self._keys_known or self._signing.memories):
+                ends = [end for end in ends if not self._earlier.predates_signatures(end.hash)]
+            findings += self._signing.demand(ends)
         findings, acknowledged = self._acknowledge(findings)
         unsound = {one.source for one in set(broken).intersection(findings)}
         return Report(
@@ -114,17 +135,19 @@ class Audit:
             heads={place_of(one.source): one.time for one in self._signing.memories},
             acknowledged=acknowledged,
             size=self._size,
+            unproven_texts=self._earlier.unproven(),
         )
 
-    def _unproven(self, least_size: int) -> Iterator[Finding]:
+    def _unproven(self, least_size: int, *, excused: bool) -> Iterator[Finding]:
         lacks = {
             "the public keys of its producers are not known here": not self._keys_known,
             "the public keys of the operators are not known here": not self._operators_known,
             "no place's heads with a present key were compared": not self._signing.memories,
-            "its oldest events are gone, although it is not full": not self._whole
-            and self._size < least_size,
         }
-        for detail in filter(lacks.__getitem__, lacks):
+        details = [detail for detail, lacking in lacks.items() if lacking and not excused]
+        if not self._whole and self._size < least_size:
+            details.append("its oldest events are gone, although it is not full")
+        for detail in details:
             yield Finding(kind=Kind.UNSIGNED, source="the record", event="", detail=detail)
 
     def _acknowledge(self, findings: list[Finding]) -> tuple[list[Finding], list[Acknowledged]]:
