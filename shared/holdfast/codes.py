@@ -44,6 +44,10 @@ class Code(StrEnum):
         " (is not in maintenance|has no failures to clear|is proven off already|is scheduled)$")
     NOTHING_TO_GROW = ("nothing_to_grow", _OLD, "there is nothing to grow: it has")
 
+    # A leader's refusal of a planned move. REHEARSAL_FAILED below is one, too.
+    DATA_STAYS = "data_stays"
+    MOVED_MEANWHILE = "moved_meanwhile"
+
     # What a voter tells with its votes.
     NO_MEMORY = ("no_memory", _OLD, "^this voter has no memory yet and is asking the others$")
     VOTERS_AGREED = ("voters_agreed", _OLD,

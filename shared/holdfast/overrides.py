@@ -62,6 +62,8 @@ class Switchover(msgspec.Struct, frozen=True, kw_only=True):
     """The group's when this became due: it is moved from that one only."""
     offline: bool | UnsetType = UNSET
     """A guest that could migrate live is shut down and booted instead."""
+    anyway: bool | UnsetType = UNSET
+    """It moves in spite of findings, such as data that stays behind."""
 
 
 class Overrides(msgspec.Struct, frozen=True, kw_only=True):

@@ -121,6 +121,9 @@ class OwnershipRecord(Bounded, frozen=True, kw_only=True):
     operator moved the group there."""
     last_migration: MigrationEnd | UnsetType = UNSET
     """Kept until a decision that is an operator's, or is no live migration."""
+    exempt_followers: dict[GroupName, Epoch] | UnsetType = UNSET
+    """The groups that follow its last move although a finding speaks against that, as long as they
+    have these epochs."""
     event: EventId | UnsetType = UNSET
     """The id of the first event that the write of this record owes."""
 

@@ -114,6 +114,8 @@ class Rule(StrEnum):
     """A node that the group prefers has been healthy for `failback_after`, so it moves back."""
     MISPLACED = "misplaced"
     """The group breaks its `apart_from` or `together_with`, so it moves if a node may run it."""
+    MOVE_BLOCKED = "move_blocked"
+    """A failback or a misplaced group waits, because data would stay or a rehearsal has failed."""
     DISABLED = "disabled"
     """The group has `enabled = false`, so it is stopped unless a running group requires it."""
     IN_MAINTENANCE = "in_maintenance"

@@ -167,6 +167,8 @@ class Host:
     """Whether its hands know the question whether they could run a group, or stop it."""
     instances: dict[str, Instance] = field(default_factory=dict)
     """By group, the host's instance of the service that the group follows."""
+    local_data: dict[str, dict[str, str]] = field(default_factory=dict)
+    """By group and resource, the data on the host's own disk."""
     unable: dict[str, str] = field(default_factory=dict)
     """By group, what they answer."""
     done: dict[str, OrderReply] = field(default_factory=dict)
@@ -260,6 +262,7 @@ class World:
             epoch = self.records[group][0].epoch if group in self.records else 0
             host.groups[group] = GroupReport(group=group, epoch=epoch, state=finds)
         host.frozen = not hands
+        host.local_data = self.hosts[name].local_data if name in self.hosts else {}
         self.hosts[name] = host
         self._beat(host)
 
@@ -586,7 +589,13 @@ class World:
         )
 
     def _managed(self, host: Host) -> dict[str, GroupReport]:
-        reports = host.groups.items()
+        reports = (
+            host.groups
+            | {
+                group: msgspec.structs.replace(host.groups[group], local_data=data)
+                for group, data in host.local_data.items()
+            }
+        ).items()
         return {
             group: msgspec.structs.replace(told, instance=host.instances[group])
             if group in host.instances
@@ -642,6 +651,7 @@ class World:
         seconds: float | None = 3600.0,
         on: bool = True,
         drain: bool = False,
+        **how: Any,
     ) -> Begun | Refused:
         """Ask the leader for maintenance, or its end."""
         request = MaintenanceRequest(
@@ -652,6 +662,7 @@ class World:
             drain=drain,
             reason="new memory" if on else "",
             operator="ann",
+            **how,
         )
         return self._asked(OverrideAsked(1, request))
 

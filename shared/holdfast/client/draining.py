@@ -18,6 +18,7 @@ from holdfast.local.stopping import end
 from holdfast.ownership import MigrationEnd
 from holdfast.structs import replace
 from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
+from holdfast.wire.requests import Seen
 
 MOST_STEPS = 200
 """A group is tried again when another one has left, for it may have been in its way."""
@@ -57,10 +58,13 @@ async def empty(
     quiet: bool,
     parallel: int = 1,
     offline: bool = False,
+    anyway: bool = False,
+    seen: dict[str, int] | None = None,
 ) -> Drained:
     """Drain a node for so many seconds, `parallel` groups at a time. Raises HoldfastError.
 
     `timeout` is for each group. `offline`: guests are shut down and booted, and none migrates live.
+    `anyway` and `seen` are as in `MaintenanceRequest`.
     """
     await status_with(bus, node)
     why = reason or "it is drained"
@@ -72,6 +76,9 @@ async def empty(
         drain=True,
         reason=why,
         operator=operator,
+        offline=offline or msgspec.UNSET,
+        anyway=anyway or msgspec.UNSET,
+        seen=msgspec.UNSET if seen is None else seen,
     )
     kept = await store_override(bus, request)
     if not kept["done"]:
@@ -87,7 +94,9 @@ async def empty(
             group=group.group,
             operator=operator,
             reason=why,
-            offline=offline or msgspec.UNSET,
+            offline=request.offline,
+            anyway=request.anyway,
+            seen=Seen(owner=node, epoch=group.epoch),
         )
         try:
             return (await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)).reason

@@ -279,6 +279,17 @@ def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str
     ]
 
 
+def _describe_local_data(group: GroupStatus, resource: str, data: str) -> str:
+    text = stays_behind(group.group, resource, data)
+    if (node := group.stranded.get(resource)) is None:
+        return text
+    text = f"group {group.group} has left data on {node}: {text}"
+    if group.phase != "active":
+        return text
+    back = f"holdfast switchover {group.group} --to {node}"
+    return f"{text}. Bring the group back to that data first, with `{back}`"
+
+
 def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for text in group.strays.values():
@@ -299,7 +310,7 @@ def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterato
     for name in group.unmanaged:
         yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
     for resource, data in group.local_data.items():
-        yield Finding(stays_behind(group.group, resource, data))
+        yield Finding(_describe_local_data(group, resource, data))
     if group.command:
         text = f"group {group.group} is {group.phase}, and waits for an operator{why}"
         if group.phase == "active":

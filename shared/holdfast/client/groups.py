@@ -1,6 +1,7 @@
 """Requests to start, stop or move a group, now or later, followed until they have an outcome."""
 
 import getpass
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal
@@ -13,6 +14,7 @@ from holdfast.client.findings import describe_switchover, kills
 from holdfast.client.leader import ask_with_retries, has, read_status, status_where
 from holdfast.client.terminal import report
 from holdfast.clock import monotonic
+from holdfast.codes import Code
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import future_time
 from holdfast.wire import (
@@ -24,6 +26,7 @@ from holdfast.wire import (
     ScheduleRequest,
     StatusReply,
 )
+from holdfast.wire.requests import Seen
 
 REPORT_AFTER = 3.0
 """Seconds in one phase after which it is worth a word what it waits for."""
@@ -171,6 +174,9 @@ async def _begin(
     """
     if group := as_requested(before, request):
         return group
+    # The leader checks this too, unless it runs 1.1.0.
+    if request.seen and (change := describe_change(before, {request.group: request.seen})):
+        return Refused(reason=change, code=Code.MOVED_MEANWHILE.value)
     reply = await ask_with_retries(bus, request, timeout)
     if isinstance(reply, Begun) or (request.action == "switchover" and not request.target):
         return reply  # without a target, a second try would move the group back
@@ -195,6 +201,29 @@ def as_requested(status: StatusReply, request: GroupRequest) -> GroupStatus | No
         return group if stopped(group) else None
     there = group.owner == request.target or (request.action == "start" and not request.target)
     return group if there and group.runs and _owner_lives(status, group) else None
+
+
+def seen(group: GroupStatus) -> Seen:
+    """Return where a status shows the group."""
+    return Seen(owner=group.owner, epoch=group.epoch)
+
+
+def describe_change(status: StatusReply, before: Mapping[str, Seen]) -> str:
+    """Say which of these groups is no longer where a person saw it; "" if all are."""
+    changes = (
+        before[one.group].describe_change(one.group, one.owner, one.epoch)
+        for one in status.groups
+        if one.group in before and not status.loading
+    )
+    return next(filter(None, changes), "")
+
+
+async def require_unmoved(bus: Bus, shown: Iterable[GroupStatus]) -> None:
+    """Raise HoldfastError if a group has moved while a person was reading a plan about it."""
+    before = {one.group: seen(one) for one in shown}
+    if before and (change := describe_change(await read_status(bus, brief=True), before)):
+        problem, _, cure = change.partition(": ")
+        raise HoldfastError(problem, place="the plan", cure=cure)
 
 
 def stopped(group: GroupStatus) -> bool:

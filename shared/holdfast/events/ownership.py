@@ -80,6 +80,10 @@ class DecisionMade(EventData, frozen=True, kw_only=True):
     ]
     alternatives: Annotated[list[Alternative], Meta(max_length=32)]
     live: Annotated[bool, Meta(description="a guest migrates live")] | UnsetType = UNSET
+    despite: (
+        Annotated[list[str], Meta(max_length=16, description="codes of the overridden findings")]
+        | UnsetType
+    ) = UNSET
 
 
 @event("decision_refused")

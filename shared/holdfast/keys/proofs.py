@@ -50,7 +50,7 @@ def page_offers(request: msgspec.Struct) -> bool:
     """Whether an action of the web page sends such a request."""
     match request:
         case GroupRequest(action="switchover") | MaintenanceRequest(network=False):
-            return True
+            return not request.anyway
     return isinstance(request, AcknowledgeRequest)
 
 

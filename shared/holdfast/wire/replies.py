@@ -91,6 +91,10 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By standby, what runs there of the group without an order, and the cure."""
     local_data: Annotated[dict[Name, Prose], expendable()] = {}
     """By resource, the data that a move would leave behind."""
+    stranded: dict[Name, NodeName] = {}
+    """By resource, the former owner on which the data of `local_data` has stayed."""
+    blocked: Prose = ""
+    """The first finding for which the owner could not be emptied of it; empty in a brief status."""
     differing: dict[Name, Prose] = {}
     """By standby, how its setup has come to differ from the owner's."""
     jobs: Prose = ""

@@ -2,9 +2,9 @@
 
 from typing import Annotated, Literal
 
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType
 
-from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
+from holdfast.events.fields import BootId, Epoch, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
 from holdfast.overrides import UnixTime
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest, PlaceRequest
@@ -31,6 +31,21 @@ class LeadRequest(Change, frozen=True, kw_only=True, tag="lead"):
     place: Name
 
 
+class Seen(Struct, frozen=True, kw_only=True):
+    """Where a person saw a group. Every start raises the epoch, so a move there and back shows."""
+
+    owner: NodeName | None
+    epoch: Epoch
+
+    def describe_change(self, group: str, owner: str | None, epoch: int) -> str:
+        """Say how the group's present owner and epoch differ from these; "" if they do not."""
+        if (owner, epoch) == (self.owner, self.epoch):
+            return ""
+        before, now = (f"on {node}" if node else "nowhere" for node in (self.owner, owner))
+        change = f"is {now} now" if owner != self.owner else "has moved or started anew since"
+        return f"you saw {group} {before}, but it {change}: check its state, and ask again"
+
+
 class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
     """An operator's word about one group: move it, stop it and keep it stopped, start it again."""
 
@@ -42,6 +57,10 @@ class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
     """Of a stop: also if a file system of the group is held, so that the stop may fail."""
     offline: bool | UnsetType = UNSET
     """Of a switchover: a guest that could migrate live is shut down and booted instead."""
+    anyway: bool | UnsetType = UNSET
+    """Of a switchover: also in spite of findings, such as data that stays behind."""
+    seen: Seen | UnsetType = UNSET
+    """The request is refused if the group is no longer there."""
 
 
 class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):
@@ -55,7 +74,8 @@ class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):
     target: NodeName | None = None
     reason: Annotated[str, Meta(max_length=200)] = ""
     offline: bool | UnsetType = UNSET
-    """As in GroupRequest."""
+    anyway: bool | UnsetType = UNSET
+    """Both as in GroupRequest."""
 
 
 class TryRequest(Message, frozen=True, kw_only=True, tag="try"):
@@ -80,6 +100,11 @@ class MaintenanceRequest(Change, frozen=True, kw_only=True, tag="maintenance"):
     """Work on the network, which all of it may be without: of the cluster alone."""
     main_site: bool | UnsetType = UNSET
     """With `network`: the main site is switched off, and only distant hosts keep their leases."""
+    offline: bool | UnsetType = UNSET
+    anyway: bool | UnsetType = UNSET
+    """With `drain`: both as in the switchovers that follow."""
+    seen: dict[GroupName, Epoch] | UnsetType = UNSET
+    """With `drain`: the request is refused unless the node still has these groups and epochs."""
 
 
 class ClearRequest(Change, frozen=True, kw_only=True, tag="clear"):

@@ -11,6 +11,7 @@ from holdfast.events.fields import Health, resource_entity
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused
 from holdfast.wire.rehearsals import Standing
+from holdfast.wire.requests import Seen
 from tests.simulation.scenarios.local_recovery import LocalRecovery
 from tests.simulation.scenarios.world import ScenarioWorld
 from tests.support.recovery_world import GROUP, NODE
@@ -108,6 +109,22 @@ def recovery_reports(world: ScenarioWorld, node: str, group: str, state: str) ->
 def rehearsal_fails(world: ScenarioWorld, group: str, node: str, text: str) -> None:
     reports = world.hosts[node].groups
     reports[group] = rehearsed(reports[group], Standing(outcome="failed", reason=text))
+
+
+@action("rehearsal of GROUP on NODE passes")
+def rehearsal_passes(world: ScenarioWorld, group: str, node: str) -> None:
+    reports = world.hosts[node].groups
+    reports[group] = rehearsed(reports[group], Standing(outcome="passed"))
+
+
+@action("data of GROUP stays on NODE in TEXT")
+def data_stays(world: ScenarioWorld, group: str, node: str, text: str) -> None:
+    world.hosts[node].local_data[group] = {next(iter(world.file.groups[group].resources)): text}
+
+
+@action("data of GROUP on NODE is settled")
+def data_is_settled(world: ScenarioWorld, group: str, node: str) -> None:
+    del world.hosts[node].local_data[group]
 
 
 @action("instance of GROUP on NODE fails TEXT")
@@ -321,6 +338,21 @@ def operator_switchover(world: ScenarioWorld, group: str, node: str) -> Reply:
     return world.switch_over(group, node)
 
 
+@action("operator switchover GROUP")
+def operator_switchover_anywhere(world: ScenarioWorld, group: str) -> Reply:
+    return world.switch_over(group, None)
+
+
+@action("operator switchover GROUP NODE force")
+def operator_switchover_force(world: ScenarioWorld, group: str, node: str) -> Reply:
+    return world.switch_over(group, node, anyway=True)
+
+
+@action("operator switchover GROUP seen on NODE at epoch NAME")
+def operator_switchover_seen(world: ScenarioWorld, group: str, node: str, epoch: str) -> Reply:
+    return world.switch_over(group, None, seen=Seen(owner=node, epoch=int(epoch)))
+
+
 @action("operator switchover GROUP NODE offline")
 def operator_switchover_offline(world: ScenarioWorld, group: str, node: str) -> Reply:
     return world.switch_over(group, node, offline=True)
@@ -329,6 +361,12 @@ def operator_switchover_offline(world: ScenarioWorld, group: str, node: str) -> 
 @action("operator switchover GROUP NODE at SECONDS")
 def operator_schedule(world: ScenarioWorld, group: str, node: str, at: float) -> Reply:
     return world.schedule(group, node, at)
+
+
+@action("operator drain NODE")
+def operator_drain(world: ScenarioWorld, node: str) -> Reply:
+    """Only the first request of `node drain`. The switchovers that follow it are further lines."""
+    return world.maintain("node", node, drain=True)
 
 
 @action("operator maintenance on TARGET")

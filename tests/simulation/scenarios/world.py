@@ -1,6 +1,8 @@
 """The model of the decider's unit tests, with what only scenarios need: the wall time, what the
 storage services report of shared disks, and guests that migrate live."""
 
+from typing import Any
+
 from holdfast.config.model import ClusterFile
 from holdfast.events import Health, Layer
 from holdfast.events.fields import volume_entity
@@ -58,12 +60,12 @@ class ScenarioWorld(World):
         request = ScheduleRequest(group=group, at=MIDNIGHT + at, target=target, operator="ann")
         return self._asked(ScheduleAsked(1, request, MIDNIGHT + self.elapsed))
 
-    def switch_over(self, group: str, target: str, *, offline: bool = False) -> Begun | Refused:
+    def switch_over(self, group: str, target: str | None, **how: Any) -> Begun | Refused:
         """Ask the leader, whose shell runs the preflights first."""
         for node in self.not_live:
             self.feed(self.leader() or "", self._preflight(group, node))
         request = GroupRequest(
-            action="switchover", group=group, target=target, operator="ann", offline=offline
+            action="switchover", group=group, target=target, operator="ann", **how
         )
         return self._asked(GroupAsked(1, request))
 

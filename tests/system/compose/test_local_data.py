@@ -66,8 +66,8 @@ async def test_plan_try_and_status_name_it_until_the_file_accepts_it(tmp_path, t
             assert (code, SAID in said) == (1, True), said
             _, said = await holdfast("try", "shop", "--json")
             assert [SAID in " ".join(one["obstacles"]) for one in json.loads(said)] == [True, True]
-            _, said = await holdfast("switchover", "shop")
-            assert SAID in said
+            code, said = await holdfast("switchover", "shop")
+            assert (code, SAID in said) == (1, True), said
             signal = await cluster.seen("health_signal", since="", probe="readiness")
             assert SAID in signal.data["reason"]
 

@@ -60,7 +60,6 @@ async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:
 
         await browser.click(f"{cell('beta', 'unable')} button")
         await browser.shows("#preview", "refused")
-        await browser.shows("#run", "Switchover anyway")
         await browser.picture("refused-phone", width=375, scheme="dark")
         await browser.click("dialog .tools button")
 
@@ -105,3 +104,29 @@ async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:
             await until(lambda: "permissions violation" in str(bus.last_error))
         finally:
             await bus.close()
+
+
+async def test_an_outdated_dialog_moves_nothing(tmp_path: Path) -> None:
+    async with (
+        running(with_page(tmp_path / "cluster")) as cluster,
+        chromium(tmp_path / "profile") as browser,
+    ):
+        await cluster.wait_active(on="alpha")
+        await sign_in(cluster, browser)
+        for button, moves in (
+            ('[data-group="ledger"] th button', ["beta"]),
+            ('thead [data-place="beta"] button', ["alpha", "beta"]),
+            (f"{cell('alpha', 'ready')} button", ["alpha", "beta"]),
+        ):
+            await browser.click(button)
+            await browser.shows("#preview", "ledger moves from")
+            for node in moves:  # another operator
+                code, said = await cluster.command("switchover", "ledger", "--to", node)
+                assert code == 0, said
+            before = await cluster.status_where(lambda now: now.groups[0].runs, "ledger runs")
+            await browser.click("#run:enabled")
+            await browser.shows("#result", "you saw ledger on")
+            after = await cluster.status_where(lambda _: True, "a leader")
+            assert (after.groups[0].epoch, after.marks) == (before.groups[0].epoch, [])
+            await browser.click("dialog .tools button")
+            await browser.shows(cell("beta", "active"))

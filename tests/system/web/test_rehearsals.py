@@ -90,6 +90,12 @@ async def test_a_failure_is_shown_and_told_until_a_pass(tmp_path, programs, trac
         assert [bool(one.status.message) for one in steps][-2:] == [False, True]
         await until(lambda: told(hook, b"warning") and gauge(traces, "passed") == [0], within=60)
 
+        await browser.click(f"{BETA} button")
+        await browser.shows("#preview", "refused: the last rehearsal of ledger on beta failed")
+        await browser.click("dialog .tools button")
+        assert "holdfast rehearse ledger --on beta" in await says("switchover", "ledger", code=1)
+        assert "--force" in await says("node", "drain", "alpha", code=1)
+
         (programs / "beta").unlink()
         await says("rehearse", "ledger")
         await browser.shows(f'{BETA}[data-state="ready"]', "rehearsal passed")

@@ -7,6 +7,7 @@ import asyncio
 import errno
 import os
 import threading
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -39,9 +40,9 @@ async def node(tmp_path, monkeypatch):
     monkeypatch.setattr(written, "LASTS", 0)
     tasks = []
 
-    async def new_actor():
+    async def new_actor(phase="active", plan=PLAN):
         await end(*tasks)
-        data = WrittenData(PLAN, lambda: "active", lambda: None)
+        data = WrittenData(plan, lambda: phase, lambda: None)
         tasks.append(asyncio.create_task(data.run(tmp_path / "seen", asyncio.Event().wait)))
         await until(lambda: data.known)
         return data
@@ -82,6 +83,36 @@ async def test_a_restarted_recovery_reports_what_was_not_reviewed(node, monkeypa
     assert not old.found
     monkeypatch.setattr(written_data, "_OBSERVER", Observer())
     assert "unit" in (await node.new_actor()).found
+
+
+async def test_a_preflight_finds_what_was_just_written(node, monkeypatch):
+    data = await node.new_actor()
+    monkeypatch.setattr(written, "LASTS", 0.2)
+    node.write("letter")
+    assert not await data.catch_up(0.01)
+    assert await data.catch_up(60)
+    assert "unit" in data.found
+
+
+@pytest.mark.parametrize("settled_by", ["deleting", "accepting"])
+async def test_a_former_owner_reports_its_data_until_that_is_settled(
+    node, monkeypatch, tmp_path, settled_by
+):
+    monkeypatch.setattr(written_data, "REVIEW_EVERY", 0.01)
+    data = await node.new_actor()
+    node.write("letter")
+    await data.catch_up(60)
+    moved_elsewhere = replace(PLAN, moving=(str(tmp_path),), storage=(str(tmp_path),))
+    for plan in PLAN, moved_elsewhere:
+        data = await node.new_actor("stopped", plan)
+        assert "unit" in data.found
+
+    if settled_by == "deleting":
+        (tmp_path / "letter").unlink()
+    else:
+        unit = SystemdResource(unit="mail", local_data=[str(tmp_path)])
+        data = await node.new_actor("stopped", replace(PLAN, resources={"unit": unit}))
+    await until(lambda: not data.found)
 
 
 def test_a_write_during_a_review_is_left_for_the_next():

@@ -22,8 +22,10 @@ from holdfast.console.config.plan import Difference, Plan, differences, plan
 from holdfast.console.config.validation import New, claim_problems
 from holdfast.console.config.verified import Verifier
 from holdfast.console.deploy import networks, restarts
+from holdfast.console.deploy.preflight import blocked_moves
 from holdfast.console.deploy.running import Moving
 from holdfast.structs import replace
+from holdfast.wire import GroupStatus
 
 
 class Prepared(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,6 +42,8 @@ class Prepared(msgspec.Struct, frozen=True, kw_only=True):
     restarts: bool = False
     """Services must be restarted."""
     warnings: list[str] = []
+    groups: list[GroupStatus] = []
+    """Where the groups were when the plan was made."""
 
     @property
     def in_use(self) -> bool:
@@ -66,9 +70,14 @@ async def prepare(bus: Bus, where: Target, new: New, timeout: float, moving: Mov
     problems += await asyncio.to_thread(claim_problems, new.cluster)
     status = await read_status(bus, timeout)
     problems += volumes.problems(old, new.cluster, status.volumes)
+    kept = [one for one in status.groups if one.group in new.cluster.groups]
+    evicted = [one for one in kept if one.owner not in new.cluster.groups[one.group].nodes]
+    problems += [] if moving.move_anyway else blocked_moves(evicted)
     steps = restarts.Planned()
     if not problems:
-        steps = await restarts.planned(bus, status, old, new.cluster, may_move=moving.may_move)
+        steps = await restarts.planned(
+            bus, status, old, new.cluster, may_move=moving.may_move, anyway=moving.move_anyway
+        )
         problems = steps.problems
     answer: dict[str, Any] | None = None
     if not problems and changed:
@@ -83,6 +92,7 @@ async def prepare(bus: Bus, where: Target, new: New, timeout: float, moving: Mov
         plan=wanted,
         stale=stale,
         restarts=bool(steps.sentences),
+        groups=status.groups,
         warnings=[] if problems else await local_data.warnings(bus, old, new.cluster),
     )
 

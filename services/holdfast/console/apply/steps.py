@@ -65,6 +65,10 @@ async def apply_new(which: Which, new: New, asked: Asked) -> int:
         same = prepared.in_use and not (asked.restart or prepared.restarts or prepared.networks)
         question = "Go on?" if prepared.in_use else "Apply it?"
         await confirm(question, yes=asked.yes or same, dry_run=asked.steps.dry_run)
+        if not (asked.yes or same):
+            named = {*asked.restart, *prepared.plan.promised}
+            shown = [one for one in prepared.groups if prepared.restarts or one.group in named]
+            await groups.require_unmoved(bus, shown)
         if not await _carry_out(bus, where, prepared, asked, console):
             return 1
         if same:
@@ -121,7 +125,11 @@ async def _carry_out(
     """Carry the plan out. Each step asks the cluster, so a second run does what is left."""
     new, timeout, steps = prepared.new, asked.timeout, asked.steps
     if prepared.networks:
-        flags = {"move": steps.move, "move_if_needed": steps.move_if_needed}
+        flags = {
+            "move": steps.move,
+            "move_if_needed": steps.move_if_needed,
+            "move_anyway": steps.move_anyway,
+        }
         options = Options(state=where.secrets, timeout=timeout, reason=asked.reason, **flags)
         await networks.change(as_text(new.text), prepared.now.latest, options)
         return True

@@ -141,7 +141,14 @@ async def _wanted(rollout: Rollout) -> tuple[str, bool]:
             place=file,
             cure="begin with the file of `holdfast config show`, and use `holdfast config apply`",
         )
-    steps = await planned(cluster.bus, await cluster.status(), old, new, may_move=cluster.may_move)
+    steps = await planned(
+        cluster.bus,
+        await cluster.status(),
+        old,
+        new,
+        may_move=cluster.may_move,
+        anyway=cluster.move_anyway,
+    )
     if steps.problems:
         raise ConfigError(file, steps.problems)
     return rollout.text, True

@@ -27,14 +27,17 @@ async def drain(
     timeout: Timeout = 120.0,
     parallel: int = 1,
     offline: bool = False,
+    force: bool = False,
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Switch a host's groups over to other nodes, and keep the host empty.
 
     The groups move one after the other. As with `switchover`, both nodes are checked before
-    anything is stopped. A group that cannot move is listed, keeps running and stays protected.
-    `holdfast node ready` ends the drain. If the command is interrupted, run it again.
+    anything is stopped. If a group would leave data behind, or could only go where its last
+    rehearsal failed, the whole drain is refused. A group that cannot move for another reason is
+    listed, keeps running and stays protected. `holdfast node ready` ends the drain. If the command
+    is interrupted, run it again.
 
     The command exits with 0 if the host is empty, and 1 if the drain is refused, or a group remains
     there or is now down.
@@ -56,6 +59,9 @@ async def drain(
         takes longer, and a busy guest may not finish.
     offline
         Shut guests down and boot them on the other node, even those that could migrate live.
+    force
+        Move the groups even if data stays behind, or a target's last rehearsal failed. The event
+        log records that.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
         group, why), killed (stops that had to kill), migrated (by group, the pause) and problem
@@ -77,6 +83,7 @@ async def drain(
             quiet=json,
             parallel=parallel,
             offline=offline,
+            anyway=force,
         )
     if json:
         print_json(drained)

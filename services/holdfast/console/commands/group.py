@@ -32,6 +32,7 @@ async def switchover(
     at: str | None = None,
     cancel: bool = False,
     offline: bool = False,
+    force: bool = False,
     reason: Reason = "",
     timeout: Timeout = 120.0,
     json: bool = False,
@@ -39,7 +40,8 @@ async def switchover(
 ) -> int:
     """Stop a group cleanly and start it on another node. If that fails, the group moves back.
 
-    Both nodes are checked before anything is stopped. A guest with `live_migration` migrates while
+    Both nodes are checked before anything is stopped. The move is refused if data would stay
+    behind, or if the target's last rehearsal failed. A guest with `live_migration` migrates while
     it runs; if it cannot migrate, it stays on its host.
 
     The command exits with 0 if the group runs on the requested node, even if it already did. With
@@ -59,6 +61,9 @@ async def switchover(
         Cancel the switchover that --at has scheduled.
     offline
         Shut the guest down and boot it on the other node, instead of migrating it live.
+    force
+        Move the group even if data stays behind, or the target's last rehearsal failed. The event
+        log records that.
     reason
         Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
@@ -67,32 +72,39 @@ async def switchover(
     json
         Print the outcome as JSON: done, changed, incident, phase, owner, reason and pause.
     """
-    way = offline or msgspec.UNSET
+    way, anyway = offline or msgspec.UNSET, force or msgspec.UNSET
     if at is None and not cancel:
-        request = replace(groups.order("switchover", group, to, reason), offline=way)
+        request = replace(groups.order("switchover", group, to, reason), offline=way, anyway=anyway)
         async with connected(which) as bus:
-            await _warn(bus, which, group, to)
+            await _warn(bus, which, group, to, force=force)
             return await _carry_out(bus, request, timeout, json=json)
-    if cancel and (at is not None or to is not None or offline):
+    if cancel and (at is not None or to is not None or offline or force):
         cure = "give it alone; a new --at replaces the earlier one by itself"
         raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
     due = None if at is None else groups.due_time(at, datetime.now(UTC))
     later = ScheduleRequest(
-        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason, offline=way
+        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
     )
+    later = replace(later, offline=way, anyway=anyway)
     async with connected(which) as bus:
         if not cancel:
-            await _warn(bus, which, group, to)
+            await _warn(bus, which, group, to, force=force)
         return _print(group, await groups.store_schedule(bus, later, timeout), json=json)
 
 
-async def _warn(bus: Bus, which: Which, group: str, target: str | None) -> None:
+async def _warn(bus: Bus, which: Which, group: str, target: str | None, *, force: bool) -> None:
     """Warn of data that a switchover leaves behind, and of nodes and copies that differ."""
     status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
     if status is None:
         return
     found = [one for one in status.groups if one.group == group]
-    texts = [stays_behind(group, *data) for one in found for data in one.local_data.items()]
+    texts = [
+        stays_behind(group, resource, data)
+        for one in found
+        if force or not one.blocked  # else the leader's refusal says it
+        for resource, data in one.local_data.items()
+        if resource not in one.stranded
+    ]
     differing = (node_and_text for known in found for node_and_text in known.differing.items())
     texts += [with_cure(group, text) for node, text in differing if target in (None, node)]
     if any(one.pulse.differs for one in status.volumes):

@@ -4,6 +4,8 @@ from pathlib import Path
 
 from holdfast.client.arguments import Yes
 from holdfast.client.connection import Unreachable
+from holdfast.client.draining import groups_on
+from holdfast.client.groups import require_unmoved
 from holdfast.client.leader import LEADER_WITHIN, read_status
 from holdfast.client.terminal import report
 from holdfast.console.deploy import cluster_file, custody
@@ -59,6 +61,8 @@ async def replace(
         await job.examine_light_witness(status)
         report("\n".join(job.plan(status)))
         await confirm(f"Replace {name}?", yes=yes, dry_run=options.dry_run)
+        if not yes:
+            await require_unmoved((await rollout.cluster()).bus, groups_on(status, name))
         await job.carry_out(options.reason)
         if found is None:
             report(

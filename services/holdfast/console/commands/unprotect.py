@@ -9,6 +9,7 @@ from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout, Yes
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.groups import require_unmoved
 from holdfast.client.leader import read_status
 from holdfast.client.terminal import Console, plain
 from holdfast.codes import Code
@@ -95,6 +96,8 @@ async def unprotect(
         problems = list(plans.problems(plan))
         _show(console, plan, problems)
         await confirm("Stop protecting it?", yes=yes, dry_run=dry_run, refused=bool(problems))
+        if not yes:
+            await require_unmoved(bus, [one for one in plan.status.groups if one.group == group])
         left = await Steps(change, plan, timeout=timeout, limit=max_downtime, switch=switch).run()
         _conclude(console, plan, left)
         await verdict.mention(bus, where.cluster)

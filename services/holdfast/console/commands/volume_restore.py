@@ -9,6 +9,7 @@ from cyclopts import Parameter
 from holdfast.client import snapshots
 from holdfast.client.arguments import Timeout, Yes
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.groups import require_unmoved
 from holdfast.client.terminal import plain
 from holdfast.console import verdict
 from holdfast.console.frame.endings import agrees, confirm, require_terminal
@@ -74,6 +75,8 @@ async def restore(
         offers = not (yes or keep or plan.unfinished)
         if offers and await agrees(offer):
             keep = f"before-restore-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+        if not yes:
+            await require_unmoved(bus, [plan.group])
         resumed = await steps.carry_out(plan, keep)
         await verdict.mention(bus, where.cluster)
         return 0 if resumed else 1

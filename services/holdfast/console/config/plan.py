@@ -12,6 +12,7 @@ from holdfast.config.model import Group, ProcessResource, Resource, VolumeResour
 from holdfast.config.ordering import starting_order
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.vm.section import VmResource
+from holdfast.rules import Rule
 
 LONGEST = 80
 ABSENT = "nothing"
@@ -96,6 +97,8 @@ def plan(
     answer = {**answer, "decisions": [d for d in caused if d["group"] not in held]}
     later = list(_later(old, new, answer))
     effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
+    blocked = [one for one in answer["refusals"] if one["rule"] == Rule.MOVE_BLOCKED]
+    effects += [f"does not move {one['group']}: {one['reason']}" for one in blocked]
     effects += [f"leaves {name} stopped, as before: `holdfast start {name}`" for name in held]
     effects += [f"changes {name} at its next start, not now" for name in later]
     effects += [*_of_guests(old, new), *_removed(old, new)]

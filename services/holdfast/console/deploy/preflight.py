@@ -12,7 +12,7 @@ from holdfast.config.volumes import ReplicatedVolume
 from holdfast.events.fields import group_entity, volume_entity
 from holdfast.probes import effect_of
 from holdfast.structs import replace
-from holdfast.wire import SignalSummary, StatusReply
+from holdfast.wire import GroupStatus, SignalSummary, StatusReply
 
 MOVE_FIRST = "give --move-if-needed: such groups are then switched over first, with a short outage"
 _BEARABLE_EFFECTS = ("resource", "watchdog", "space")
@@ -200,7 +200,12 @@ def risk(restart: Restart, status: StatusReply) -> str:
 
 
 def obstacles(
-    restarts: list[Restart], status: StatusReply, absent: Collection[str] = (), *, may_move: bool
+    restarts: list[Restart],
+    status: StatusReply,
+    absent: Collection[str] = (),
+    *,
+    may_move: bool,
+    anyway: bool = False,
 ) -> Iterator[Problem]:
     """Why these restarts must not begin."""
     if any(one.affects_leases or risk(one, status) for one in restarts):
@@ -214,6 +219,18 @@ def obstacles(
     for one in () if may_move else restarts:
         if problem := risk(one, status):
             yield Problem(key=f"nodes.{one.place}", problem=problem, cure=MOVE_FIRST)
+    emptied = [one.place for one in restarts if one.empties or risk(one, status)]
+    if not anyway:
+        yield from blocked_moves(one for one in status.groups if one.owner in emptied)
+
+
+def blocked_moves(groups: Iterable[GroupStatus]) -> Iterator[Problem]:
+    """Name those of the groups that the leader would refuse to move off their owners."""
+    for one in groups:
+        if one.blocked:
+            problem = f"would have to leave {one.owner}, but {one.blocked}"
+            cure = "correct that, or give --move-anyway"
+            yield Problem(key=f"groups.{one.group}", problem=problem, cure=cure)
 
 
 def disturbed(before: StatusReply, after: StatusReply) -> list[str]:

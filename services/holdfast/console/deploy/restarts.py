@@ -39,7 +39,13 @@ class Planned(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def planned(
-    bus: Bus, status: StatusReply, old: ClusterFile, new: ClusterFile, *, may_move: bool
+    bus: Bus,
+    status: StatusReply,
+    old: ClusterFile,
+    new: ClusterFile,
+    *,
+    may_move: bool,
+    anyway: bool = False,
 ) -> Planned:
     """The restarts that `new` needs; if that is in use, those that are still to be made."""
     before = settings(old)
@@ -65,7 +71,7 @@ async def planned(
             moved = risk(one, status)
             sentence += f", after moving {groups} away" if moved else f", which keeps {groups}"
         sentences.append(sentence)
-    problems += obstacles(restarts, status, may_move=may_move)
+    problems += obstacles(restarts, status, may_move=may_move, anyway=anyway)
     moving = any(risk(one, status) for one in restarts)
     return Planned(sentences=sentences, problems=problems, moves=moving)
 

@@ -10,14 +10,16 @@ from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
+from msgspec import UNSET
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
 from holdfast.client import migrations
 from holdfast.client.arguments import DryRun, Reason, Timeout
 from holdfast.client.connection import Target
+from holdfast.client.draining import groups_on
 from holdfast.client.findings import Finding, degradations
-from holdfast.client.groups import order, request_and_wait
+from holdfast.client.groups import order, request_and_wait, seen
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, read_status, status_where, store_override
 from holdfast.client.terminal import plain, report
 from holdfast.clock import monotonic
@@ -71,11 +73,13 @@ class Moving:
     move: bool = False
     """Act as --move-if-needed, and also empty each host that is restarted over ssh, as in an
     upgrade."""
+    move_anyway: bool = False
+    """Act as --move-if-needed, even if data stays behind or a target's last rehearsal failed."""
 
     @property
     def may_move(self) -> bool:
-        """Whether either is given."""
-        return self.move or self.move_if_needed
+        """Whether any of them is given."""
+        return self.move or self.move_if_needed or self.move_anyway
 
 
 NO_MOVES = Moving()
@@ -107,6 +111,7 @@ class Running:
     ) -> None:
         self.bus, self._where, self._reason, self.timeout = bus, where, reason, timeout
         self._cluster, self.may_move = where.cluster.cluster, moving.may_move
+        self.move_anyway = moving.move_anyway
         self.absent: set[str] = set()
         """Places that are not waited for."""
         self.ignored: set[str] = set()
@@ -181,7 +186,9 @@ class Running:
         """The status, unless something in it speaks against these restarts."""
         status = await self.status()
         self.note_standing_faults(status)
-        for found in obstacles(restarts, status, self.absent, may_move=self.may_move):
+        for found in obstacles(
+            restarts, status, self.absent, may_move=self.may_move, anyway=self.move_anyway
+        ):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         return status
 
@@ -292,13 +299,22 @@ class Running:
 
     async def empty(self, node: str, only: Collection[str] | None = None) -> None:
         """Move its groups away, or `only` these, in order."""
-        for group in owned(await self.status(), node):
-            if only is not None and group not in only:
-                continue
-            if group not in owned(await self.status(), node):
+        status = await self.status()
+        groups = [name for name in owned(status, node) if only is None or name in only]
+        for one in () if self.move_anyway else status.groups:
+            if one.group in groups and one.blocked:
+                force = f"holdfast switchover {one.group} --force"
+                cure = f"correct that or run `{force}`, and run this command again"
+                raise HoldfastError(
+                    f"cannot leave {node}: {one.blocked}", place=one.group, cure=cure
+                )
+        for group in groups:
+            there = groups_on(await self.status(), node)
+            if (found := next((one for one in there if one.group == group), None)) is None:
                 continue  # it followed another one
             report(f"{node}: moving {group} away")
             request = order("switchover", group, None, self._reason)
+            request = replace(request, anyway=self.move_anyway or UNSET, seen=seen(found))
             outcome = await request_and_wait(
                 self.bus, request, self.timeout, quiet=False, itself=False
             )

@@ -186,6 +186,12 @@ def problems(plan: Plan) -> Iterator[str]:
         about = mark.scope == "cluster" or mark.name in (plan.group, plan.node, plan.owner)
         if mark.kind == "maintenance" and about and not mark.drained:
             yield f"{mark.name} is in maintenance: end that with `holdfast maintenance off`"
+    blocked = next((one.blocked for one in plan.status.groups if one.group == plan.group), "")
+    if blocked and plan.owner != plan.node:
+        yield (
+            f"it cannot move here: {blocked}. You can also run this command on {plan.owner}, or "
+            f"after `holdfast switchover {plan.group} --to {plan.node} --force`"
+        )
     for node in plan.outdated:
         yield f"{node} does not answer, or runs an earlier version: run `holdfast upgrade` first"
     if not plan.let_go and (found := plan.local.measured or plan.local.prospect):

@@ -44,6 +44,7 @@ _NOT_WAITING = frozenset(
     {
         *OPERATOR_RULES,
         Rule.SCHEDULED_SWITCHOVER,
+        Rule.MOVE_BLOCKED,
         Rule.OWNER_BOOTING,
         Rule.OWNER_CAME_BACK,
         Rule.OWNER_RUNS_IT_STILL,

@@ -153,6 +153,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
         rules_of_0_5=msgspec.UNSET,
         rules_of_0_9=msgspec.UNSET,
         rules_of_1_1=msgspec.UNSET,
+        rules_of_2_0=msgspec.UNSET,
         overrides=msgspec.structs.replace(
             standing,
             stored=_without_event(standing.stored),
@@ -198,7 +199,11 @@ def decode_snapshot(raw: bytes) -> Snapshot:
     snapshot = _decode(raw, _snapshot_decoder, "snapshot")
     assert isinstance(snapshot, Snapshot)
     state = msgspec.structs.replace(
-        snapshot.state, books_fence_wait=True, rules_of_0_5=True, rules_of_1_1=True
+        snapshot.state,
+        books_fence_wait=True,
+        rules_of_0_5=True,
+        rules_of_1_1=True,
+        rules_of_2_0=True,
     )
     return msgspec.structs.replace(snapshot, state=state)
 

@@ -82,7 +82,7 @@ from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, Surve
 
 SURVEY_WITHIN = 45.0
 SILENT = "its recovery does not answer: is it up, and of this version? See `holdfast status`"
-SEARCHING = "its owner still searches for what holds its file systems: try again"
+SEARCHING = "its owner still searches for what a move would disturb: try again"
 UNANSWERED = PreflightReply(obstacles=["nothing was checked: recovery there did not answer"])
 Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """A thorough preflight by recovery on a node: group, node, boot."""

@@ -20,13 +20,21 @@ from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose, failed_start
 from holdfast.failover_decider.core.placement.redundancy import losses
 from holdfast.failover_decider.core.requests.scheduled import obstacle
-from holdfast.failover_decider.core.rules import instances, live, maintenance, planned, retry
+from holdfast.failover_decider.core.rules import (
+    blockers,
+    instances,
+    live,
+    maintenance,
+    planned,
+    retry,
+)
 from holdfast.failover_decider.core.rules.verdicts import DISABLED
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.failover_decider.status.rehearsals import rehearsals
 from holdfast.ids import moment
 from holdfast.overrides import Mark, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.prose import shortened
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -47,6 +55,7 @@ def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) 
     """The whole cluster; pure. `wall`: the Unix time. `brief`: see `StatusRequest`."""
     unbearable = {} if brief else losses(state, now)
     stored = state.overrides.stored
+    blocked = {} if brief else _blocked(state, now)
     return StatusReply(
         cluster=state.cluster.cluster.name,
         configuration=state.configuration,
@@ -59,7 +68,9 @@ def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) 
         notice_codes=_notice_codes(state),
         paths=_paths(state),
         nodes=[_node(state, view, now) for view in state.nodes.values()],
-        groups=[_group(state, view, now) for view in state.groups.values()],
+        groups=[
+            _group(state, view, now, blocked.get(name, "")) for name, view in state.groups.items()
+        ],
         marks=[_mark(state, mark, now) for mark in stored.marks if _is_shown(state, mark)],
         scheduled=[
             _scheduled(state, one, now) for one in stored.switchovers if one.group in state.groups
@@ -74,6 +85,18 @@ def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) 
         loading=not (state.buckets_lost or (state.records_loaded and state.buckets_checked)),
         rehearsals=[] if brief else rehearsals(state, now, wall),
     )
+
+
+def _blocked(state: State, now: float) -> dict[str, str]:
+    """Return, by group, the first finding for which a drain of its owner would be refused."""
+    owners = {
+        one.record.owner for one in state.groups.values() if blockers.has_findings(state, one)
+    }
+    return {
+        group: shortened(found[0].text, 600)
+        for owner in filter(None, owners)
+        for group, found in blockers.of_node(state, owner, now).items()
+    }
 
 
 def _loss(state: State, node: str, reason: str, now: float) -> LossStatus:
@@ -122,7 +145,7 @@ def _scheduled(state: State, one: Switchover, now: float) -> ScheduledStatus:
         operator=one.operator,
         reason=one.reason,
         incident=one.id,
-        obstacle=obstacle(state, one, now)[:200],
+        obstacle=shortened(obstacle(state, one, now), 400),
         offline=one.offline is True,
     )
 
@@ -251,7 +274,7 @@ def _lost(view: NodeView, probe: str) -> list[str]:
     return sorted(signal.node for signal in signals if signal.probe == probe)
 
 
-def _group(state: State, view: GroupView, now: float) -> GroupStatus:
+def _group(state: State, view: GroupView, now: float, blocked: str) -> GroupStatus:
     # What is being stored now is already decided, and what an operator wants to see: all of it, for
     # a phase with the owner of the one before would be what never was.
     record = view.writing or view.record
@@ -267,6 +290,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
     if view.writing is None and (failure := live.recent_failure(view, now)):
         reason = failure if reason in failure else f"{reason}; {failure}"
     nodes = state.cluster.groups[view.group].nodes
+    local_data, stranded = _local_data(state, record, now)
     return GroupStatus(
         group=view.group,
         owner=record.owner,
@@ -282,7 +306,9 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
         strays=_strays(state, view, now),
-        local_data=_local_data(state, view.group, now),
+        local_data=local_data,
+        stranded=stranded,
+        blocked=blocked,
         differing=_differing(state, view.group, now),
         jobs=report.jobs if report else "",
         kills={
@@ -328,9 +354,23 @@ def _differing(state: State, group: str, now: float) -> dict[str, str]:
     return {name: one.differs for name, one in reports.items() if one and one.differs}
 
 
-def _local_data(state: State, group: str, now: float) -> dict[str, str]:
-    reports = [view.report(group) for view in state.nodes.values() if alive(state, view, now)]
-    return {name: data for one in reports if one for name, data in one.local_data.items()}
+def _local_data(
+    state: State, record: OwnershipRecord, now: float
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return, by resource, the data that does not move, and the former owner that has it, if any.
+
+    The last report of a former owner counts also while that node is away.
+    """
+    found, left, stranded = dict[str, str](), dict[str, str](), dict[str, str]()
+    for name in state.cluster.groups[record.group].nodes:
+        if (report := state.nodes[name].report(record.group)) is None:
+            continue
+        if report.epoch and name != (record.owner or record.home):
+            left |= report.local_data
+            stranded |= dict.fromkeys(report.local_data, name)
+        elif alive(state, state.nodes[name], now):
+            found |= report.local_data
+    return found | left, stranded
 
 
 def _since(record: OwnershipRecord) -> str:

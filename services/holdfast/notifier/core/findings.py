@@ -112,6 +112,8 @@ def group(step: Step, data: GroupState) -> None:
     for fault in list(step.known.faults()):
         if fault.kind != "signal" or fault.group != data.group:
             continue
+        if fault.probe == ProbeName.LOCAL_DATA:
+            continue  # the data stays on that node, which reports when that is settled
         if fault.probe not in OF_A_STANDBY and fault.node != data.node:
             step.end(fault.name, f"{data.group} no longer runs on {fault.node}")
         elif fault.probe in OF_A_STANDBY and fault.node == serves_on:

@@ -8,7 +8,8 @@ from msgspec import Meta
 
 from holdfast.client import arguments
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import Name
+from holdfast.events.fields import Epoch, Name
+from holdfast.wire.requests import Seen
 
 LONGEST = 31 * 86_400
 _LASTING = ("drain", "maintenance_on", "acknowledge")
@@ -26,6 +27,10 @@ class Action(
     incident: Name | None = None
     lasts: Annotated[str, Meta(max_length=40)] = ""
     reason: Annotated[str, Meta(max_length=arguments.LONGEST_REASON)] = ""
+    seen: Seen | None = None
+    """Of a switchover: where the page showed the group when the person opened the dialog."""
+    seen_groups: dict[Name, Epoch] | None = None
+    """Of a drain: likewise the host's groups."""
 
     @property
     def seconds(self) -> float:
@@ -51,6 +56,8 @@ class Preview(msgspec.Struct, frozen=True, kw_only=True):
 
     lines: list[str]
     harm: list[str] = []
+    refused: bool = False
+    """The leader would refuse the action as a whole."""
     command: str = ""
     """The `holdfast whatif` that says the same in full."""
 
@@ -118,7 +125,7 @@ def preview(action: Action, answer: dict[str, Any] | None) -> Preview:
         return Preview(lines=["The reminders pause for that time. Nothing in the cluster changes."])
     asked = shlex.join(["holdfast", "whatif", answer["question"]])
     if answer["answer"] != "begun":
-        return Preview(lines=[], harm=[answer["answer"]], command=asked)
+        return Preview(lines=[], harm=[answer["answer"]], refused=True, command=asked)
     refused = {one["group"]: one["reason"] for one in answer["refusals"]}
     live = {one["group"] for one in answer["decisions"] if one["live"]}
     lines, harm, stops = [], [], False

@@ -6,12 +6,14 @@ import msgspec
 
 from holdfast.client import migrations, rehearsals
 from holdfast.client.findings import life
+from holdfast.client.groups import seen
 from holdfast.config.model import ClusterFile
 from holdfast.structs import replace
 from holdfast.web.core.actions import Action, Offer, offer
 from holdfast.web.core.verdict import Tone, stopped, why_unserved
 from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, StatusReply
 from holdfast.wire.replies import RehearsalStatus, StandbysReply
+from holdfast.wire.requests import Seen
 
 IN_SIGHT = 12
 """With more groups than this, those that are not well come first."""
@@ -46,6 +48,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     owner: str | None
+    seen: Seen
     state: str
     tone: Tone
     why: str
@@ -102,7 +105,9 @@ def _host(status: StatusReply, node: NodeStatus) -> Column:
         state, tone = "no lease", "warn"
     elif name in status.silent_voters:
         state, tone = "voter silent", "warn"
-    offers = [offer("Drain", Action(kind="drain", node=name)), _maintenance(work, node=name)]
+    groups = {one.group: one.epoch for one in status.groups if one.owner == name}
+    drain = Action(kind="drain", node=name, seen_groups=groups)
+    offers = [offer("Drain", drain), _maintenance(work, node=name)]
     return Column(
         name=name,
         host=True,
@@ -155,11 +160,12 @@ def _row(
     move = (
         []
         if unserved or group.migration
-        else [offer("Switchover", Action(kind="switchover", group=name))]
+        else [offer("Switchover", Action(kind="switchover", group=name, seen=seen(group)))]
     )
     return Row(
         name=name,
         owner=group.owner,
+        seen=seen(group),
         state=state,
         tone=tone,
         why=why,

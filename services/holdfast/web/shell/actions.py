@@ -51,6 +51,7 @@ async def carry_out(bus: Bus, cluster: ClusterFile, action: Action, operator: st
                 target=action.node,
                 operator=operator,
                 reason=action.why,
+                seen=action.seen or msgspec.UNSET,
             )
             end = await request_and_wait(bus, request, MOVED_WITHIN, quiet=True, itself=False)
             runs = f"{group} runs on {end.owner}" if end.phase == "active" else ""
@@ -69,7 +70,14 @@ async def carry_out(bus: Bus, cluster: ClusterFile, action: Action, operator: st
 
 async def _drain(bus: Bus, node: str, action: Action, operator: str) -> Result:
     drained = await draining.empty(
-        bus, node, action.seconds, action.why, operator=operator, timeout=MOVED_WITHIN, quiet=True
+        bus,
+        node,
+        action.seconds,
+        action.why,
+        operator=operator,
+        timeout=MOVED_WITHIN,
+        quiet=True,
+        seen=action.seen_groups,
     )
     lines = [
         drained.problem,

@@ -63,7 +63,7 @@ function ActionForm({ offer, person, running, run }) {
         : !person ? "Sign in to run it from here."
         : !mayAct ? `${person.name} may look, but not act.`
         : (checked.error ?? shown?.problem ?? "")} /></span>
-      <button id="run" type="submit" class=${risky ? "danger" : "primary"} disabled=${!ready}>${offer.label}${risky && " anyway"}</button>
+      <button id="run" type="submit" class=${risky ? "danger" : "primary"} disabled=${!ready}>${offer.label}${risky && !preview.answer?.refused && " anyway"}</button>
     </div>
   </form>`;
 }

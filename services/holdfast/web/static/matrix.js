@@ -30,7 +30,7 @@ function Cell({ row, column, cell, choose }) {
   if (cell.state === "never") return html`<td class="never"><span class="unseen">does not run here</span></td>`;
   const word = cell.word ?? WORDS[cell.state] ?? cell.state;
   const moves = row.offers.length > 0 && row.owner !== column.name;
-  const offers = moves ? [{ label: "Switchover", action: { kind: "switchover", group: row.name, node: column.name } }] : row.offers;
+  const offers = moves ? [{ label: "Switchover", action: { kind: "switchover", group: row.name, node: column.name, seen: row.seen } }] : row.offers;
   const rehearsal = cell.rehearsal && `rehearsal ${cell.rehearsal}`;
   const about = [cell.why && `${word}: ${cell.why}`, rehearsal].filter(Boolean).join("; ");
   const open = () => choose({ title: `${row.name} on ${column.name}`, about, offers });

@@ -34,6 +34,7 @@ def _(data: ownership.DecisionMade) -> str:
         return f"Decided to take {data.group} from {data.source}; no other node can run it now"
     where = f"on {data.target}" if data.source is None else f"from {data.source} to {data.target}"
     where += " by live migration" if data.live else ""
+    where += f" in spite of {', '.join(data.despite)}" if data.despite else ""
     return f"Decided to {verb} {data.group} {where} (epoch {data.epoch})"
 
 

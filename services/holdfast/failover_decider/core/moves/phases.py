@@ -100,7 +100,8 @@ def _active(step: Step, view: GroupView) -> None:
         planned.misplaced,
         planned.failback,
     )
-    _first(step, view, *_of_the_owner(), *further)
+    if not _first(step, view, *_of_the_owner(), *further) and view.refused[0] == Rule.MOVE_BLOCKED:
+        step.set_group(replace(view, refused=("", "")))
 
 
 def _noted(step: Step, view: GroupView) -> GroupView:
@@ -128,12 +129,13 @@ def _of_the_owner() -> tuple[RuleCheck, ...]:
     )
 
 
-def _first(step: Step, view: GroupView, *candidates: RuleCheck) -> None:
-    """Carry out the first rule that has a verdict. Their order is their priority."""
+def _first(step: Step, view: GroupView, *candidates: RuleCheck) -> bool:
+    """Carry out the first rule that has a verdict, and return whether one had."""
     for rule in candidates:
         verdict = rule(step.state, view, step.now)
         if verdict is not None:
             verdict = asked_first(step, view, permitted(step.state, view, verdict))
             verdict = diagnosing.diagnosed(step, view, verdict)
             carry_out(step, step.group(view.group), verdict)
-            return
+            return True
+    return False

@@ -29,7 +29,7 @@ from holdfast.failover_decider.core.messages import (
     WriteDone,
 )
 from holdfast.failover_decider.core.nodes import boots, restraint
-from holdfast.failover_decider.core.rules import live, reports, retry
+from holdfast.failover_decider.core.rules import blockers, live, reports, retry
 from holdfast.failover_decider.core.rules.verdicts import ORDERLY, Decision, Refusal, Verdict
 from holdfast.failover_decider.core.state import Cause, GroupView
 from holdfast.failover_decider.core.step import Step
@@ -205,6 +205,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             evidence=decision.evidence,
             alternatives=decision.alternatives,
             live=migrates or msgspec.UNSET,
+            despite=list(dict.fromkeys(decision.despite)) or msgspec.UNSET,
         ),
         group_entity(view.group),
         decision.after,
@@ -247,6 +248,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             failed_starts={} if decision.by_operator else record.failed_starts,
             precaution=decision.precaution,
             last_migration=record.last_migration if counts_failures else msgspec.UNSET,
+            exempt_followers=blockers.exempt_followers(step.state, view, decision) or msgspec.UNSET,
         ),
     )
 

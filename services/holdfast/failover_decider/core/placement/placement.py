@@ -18,7 +18,7 @@ from holdfast.overrides import Mark
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 
-_WAITS_FOR_OTHERS = ("", Rule.REQUIRES, Rule.START_STOPPED)
+_WAITS_FOR_OTHERS = ("", Rule.REQUIRES, Rule.START_STOPPED, Rule.MOVE_BLOCKED)
 """A group that is refused by any other rule may never start, so no node is kept for it."""
 
 

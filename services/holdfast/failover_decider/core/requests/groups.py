@@ -5,6 +5,7 @@ refused with the reason; both are logged. An operator's request goes before main
 quarantine, but not before what groups require of each other, nor before a missing proof.
 """
 
+from holdfast.codes import Code
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import MoveKind
 from holdfast.failover_decider.core.messages import Answer, GroupAsked
@@ -12,7 +13,7 @@ from holdfast.failover_decider.core.moves.preflight import held, unstoppable
 from holdfast.failover_decider.core.moves.writing import carry_out
 from holdfast.failover_decider.core.placement import constraints, layers, sites
 from holdfast.failover_decider.core.placement.placement import Choice, choose
-from holdfast.failover_decider.core.rules import live, reports, unmanaged
+from holdfast.failover_decider.core.rules import blockers, live, reports, unmanaged
 from holdfast.failover_decider.core.rules.verdicts import (
     DISABLED,
     Decision,
@@ -64,7 +65,9 @@ def on_group_asked(step: Step, asked: GroupAsked) -> None:
         case Decision():
             step.do(Answer(asked.number, Begun(incident=root.incident, target=verdict.target)))
         case Refusal():
-            step.do(Answer(asked.number, Refused(reason=verdict.reason)))
+            step.do(Answer(asked.number, Refused(reason=verdict.reason, code=verdict.code)))
+            if verdict.code:  # `status` must not quote a finding after it has been settled
+                step.set_group(replace(step.group(view.group), refused=view.refused))
 
 
 def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:
@@ -83,6 +86,10 @@ def judge(
 ) -> Decision | Refusal:
     """What follows from a request now; `root` is its event."""
     rule = _RULES[request.action]
+    record = view.writing or view.record
+    seen = request.seen if state.records_loaded else None
+    if seen and (change := seen.describe_change(view.group, record.owner, record.epoch)):
+        return Refusal(rule, change, root, code=Code.MOVED_MEANWHILE.value)
     reason = _impossible(state, view, request, now)
     if reason is not None:
         return Refusal(rule, reason, root)
@@ -102,18 +109,31 @@ def judge(
     if orderly and (why := unstoppable(state, view, now)):
         return Refusal(rule, why, root)
     offline = request.offline is True
-    against = live.against(state, view, now) if orderly and not offline else None
-    choice = choose(
-        state, view.group, now, not_on, request.target, orderly=orderly, against=against
-    )
+    if orderly:
+        choice, found = blockers.choose_target(
+            state, view, now, not_on, request.target, offline=offline
+        )
+    else:
+        wanted = request.target or _home_with_data(state, view)
+        choice, found = choose(state, view.group, now, not_on, wanted), []
     if choice.target is None or (request.target and choice.target != request.target):
         reason = f"no node may run it: {choice.reasons(request.target)}"
         return Refusal(rule, reason, root)
-    decision = replace(chosen(rule, kind, first, choice, root), offline=offline)
+    if found and not request.anyway:
+        return blockers.refuse(rule, view, choice, found, root, offline=offline)
+    despite = [one.code.value for one in found]
+    decision = replace(chosen(rule, kind, first, choice, root), offline=offline, despite=despite)
     if refusal := live.refusal(state, view, decision, now):
         return refusal
     accepted = _accepted(state, view.group, choice.target) if orderly else None
     return replace(decision, by_operator=True, wish=request.reason, precaution=accepted)
+
+
+def _home_with_data(state: State, view: GroupView) -> str | None:
+    """Return the node on which a stopped group ran last, if data of the group has stayed there."""
+    home = state.nodes.get(view.record.home or "")
+    report = home.report(view.group) if home and view.record.ordered_down else None
+    return view.record.home if state.rules_of_2_0 and report and report.local_data else None
 
 
 def _accepted(state: State, group: str, target: str) -> Precaution | None:

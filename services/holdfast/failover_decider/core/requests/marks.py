@@ -13,7 +13,7 @@ from holdfast.failover_decider.core.moves import orders
 from holdfast.failover_decider.core.moves.writing import write
 from holdfast.failover_decider.core.overrides import CATCHES_UP
 from holdfast.failover_decider.core.placement.placement import marked
-from holdfast.failover_decider.core.rules import reports
+from holdfast.failover_decider.core.rules import blockers, reports
 from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import Mark
@@ -22,6 +22,7 @@ from holdfast.structs import replace
 from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
 from holdfast.wire.changes import request_event
 from holdfast.wire.leases import LONGEST_SITE_WORK, LONGEST_WORK
+from holdfast.wire.requests import Seen
 
 
 def on_override_asked(step: Step, asked: OverrideAsked) -> None:
@@ -76,7 +77,8 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
         case MaintenanceRequest(action="on", scope=scope, name=name):
             if name not in _names(state, scope):
                 return f"there is no {scope} {name}"
-            return _in_the_way(step, request)
+            refusal = _undrainable(step, request) if request.drain else None
+            return refusal or _in_the_way(step, request)
         case MaintenanceRequest(scope=scope, name=name):
             known = marked(state, "maintenance", scope, name)
             return None if known else Coded(f"{scope} {name} is not in maintenance", Code.NEEDLESS)
@@ -88,6 +90,33 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
             differs = view is not None and _differs(state, name)
             needless = Coded(f"{scope} {name} has no failures to clear", Code.NEEDLESS)
             return None if failed or differs else needless
+
+
+def _undrainable(step: Step, request: MaintenanceRequest) -> str | None:
+    """Explain why a drain must not begin. It is refused as a whole, before any group moves."""
+    state, node = step.state, request.name
+    if request.seen is not msgspec.UNSET and (
+        change := _describe_change(state, node, request.seen)
+    ):
+        return Coded(change, Code.MOVED_MEANWHILE)
+    offline = request.offline is True
+    blocked = {} if request.anyway else blockers.of_node(state, node, step.now, offline=offline)
+    if found := [one for of_group in blocked.values() for one in of_group]:
+        why = blockers.explain(found, f"holdfast node drain {node}" + " --offline" * offline)
+        return Coded(f"{', '.join(blocked)} cannot leave {node}: {why}", found[0].code)
+    return None
+
+
+def _describe_change(state: State, node: str, seen: dict[str, int]) -> str:
+    """Say how the node's groups differ from those that a person saw; "" if they do not."""
+    for name, view in state.groups.items():
+        record = view.writing or view.record
+        if name not in seen and record.owner == node:
+            return f"{name} has come to {node} since you looked: check its state, and ask again"
+        before = Seen(owner=node, epoch=seen[name]) if name in seen else None
+        if before and (change := before.describe_change(name, record.owner, record.epoch)):
+            return change
+    return ""
 
 
 def _longest(request: MaintenanceRequest) -> float:

@@ -56,6 +56,7 @@ def on_asked(step: Step, asked: ScheduleAsked) -> None:
             operator=request.operator,
             reason=request.reason,
             offline=request.offline,
+            anyway=request.anyway,
         )
         overrides.schedule(step, wanted)
     step.do(Answer(asked.number, Begun(incident=root.incident, target=request.target)))
@@ -127,6 +128,7 @@ def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
         operator=one.operator,
         reason=one.reason,
         offline=one.offline,
+        anyway=one.anyway,
     )
     return groups.judge(state, view, request, _cause_of(one), now)
 

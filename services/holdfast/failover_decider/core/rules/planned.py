@@ -11,8 +11,8 @@ from holdfast.config.window import parse, time_zone
 from holdfast.events.ownership import MoveKind
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.placement import constraints, layers
-from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
-from holdfast.failover_decider.core.rules import live, retry
+from holdfast.failover_decider.core.placement.placement import Choice, marked
+from holdfast.failover_decider.core.rules import blockers, retry
 from holdfast.failover_decider.core.rules.sound_hosts import recently_left
 from holdfast.failover_decider.core.rules.verdicts import (
     DISABLED,
@@ -46,15 +46,17 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     if now - view.phase_since < MISPLACED_FOR or constraints.missing(state, view.group):
         return None
     avoid = [*view.record.avoid, *filter(None, [owner.boot])]
-    choice = choose(
-        state, view.group, now, avoid, orderly=True, against=live.against(state, view, now)
-    )
+    choice, found = blockers.choose_target(state, view, now, avoid)
     if choice.target is None:
         text = f"{reason}; no node may run it instead: {choice.reasons()}"
         return Refusal(Rule.MISPLACED, text, owner.seen, [owner.seen.cause])
+    if found and not blockers.is_exempt(state, view):
+        blocked = blockers.refuse(Rule.MOVE_BLOCKED, view, choice, found, owner.seen)
+        return replace(blocked, reason=f"{reason}, but {blocked.reason}")
     refusal = retry.too_often(state, view, now, owner.seen, healthy=True)
     after = state.nodes[choice.target].seen or owner.seen
-    return refusal or chosen(Rule.MISPLACED, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
+    move = chosen(Rule.MISPLACED, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
+    return refusal or replace(move, despite=[one.code.value for one in found])
 
 
 def failback(state: State, view: GroupView, now: float) -> Verdict:
@@ -76,19 +78,15 @@ def failback(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.state != "active" or constraints.missing(state, view.group):
         return None
-    choice = choose(
-        state,
-        view.group,
-        now,
-        view.record.avoid,
-        orderly=True,
-        against=live.against(state, view, now),
-    )
+    choice, found = blockers.choose_target(state, view, now, view.record.avoid)
     if choice.target not in ready:
         return None
     target = state.nodes[choice.target]
     if target.seen is None:
         return None
+    if found:
+        blocked = blockers.refuse(Rule.MOVE_BLOCKED, view, choice, found, target.seen)
+        return replace(blocked, reason=f"it would move back to {target.node}, but {blocked.reason}")
     refusal = retry.too_often(state, view, now, target.seen, healthy=True)
     return refusal or chosen(Rule.FAILBACK, MoveKind.FAILBACK, Phase.STOPPING, choice, target.seen)
 

@@ -128,9 +128,10 @@ def _judge(state: State, view: GroupView, now: float) -> Verdict | _Later:
     if choice.target is None:
         text = shortened(f"{found.text[:400]}; no other host is better: {choice.reasons()}")
         if any(_rehearsal_failed(state, view, other) for other in choice.alternatives):
+            force = " --force" if state.rules_of_2_0 else ""
             text = (
                 f"{text[:700]}. Correct that node and repeat `holdfast rehearse {view.group}`; "
-                f"`holdfast switchover {view.group}` moves the group anyway"
+                f"`holdfast switchover {view.group}{force}` moves the group anyway"
             )
         return Refusal(Rule.NO_SOUND_HOST, _as_said_before(view, text), after, evidence)
     sound_since = state.nodes[choice.target].sound_since

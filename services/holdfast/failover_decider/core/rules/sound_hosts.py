@@ -13,7 +13,7 @@ from holdfast.failover_decider.core.placement.placement import (
     why_not,
 )
 from holdfast.failover_decider.core.placement.redundancy import placed_on
-from holdfast.failover_decider.core.rules import live, maintenance, retry, volumes
+from holdfast.failover_decider.core.rules import blockers, live, maintenance, retry, volumes
 from holdfast.failover_decider.core.rules.verdicts import owner_of
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.probes import ProbeName
@@ -57,6 +57,8 @@ def _against(state: State, view: GroupView, found: Diagnosis, now: float, node: 
         reasons.append("it has only just reached a shared disk of the group")
     if found.response is Response.MOVE_IF_LASTING:
         reasons += _as_busy(found, node)
+        if blocked := blockers.find(state, view, node.node):  # a busy host is no emergency
+            reasons.append(blockers.explain(blocked, f"holdfast switchover {view.group}"))
     return reasons[0] if reasons else _left_behind(state, view, node, now)
 
 

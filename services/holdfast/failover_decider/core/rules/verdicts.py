@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from holdfast.codes import SentCode
 from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
@@ -53,6 +54,8 @@ class Decision(msgspec.Struct, frozen=True):
     precaution: Precaution | None = None
     offline: bool = False
     """A guest that could migrate live is shut down and booted instead."""
+    despite: list[str] = msgspec.field(default_factory=list)
+    """The codes of the findings that would have refused it, had it not been forced."""
 
 
 class Refusal(msgspec.Struct, frozen=True):
@@ -66,6 +69,7 @@ class Refusal(msgspec.Struct, frozen=True):
     """What becomes of it, for who waits."""
     quarantine: bool = False
     """Too much failed: the group is to be left alone from now on."""
+    code: SentCode = msgspec.UNSET
 
 
 Verdict = Decision | Refusal | None

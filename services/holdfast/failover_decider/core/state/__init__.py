@@ -148,6 +148,8 @@ class State(msgspec.Struct, frozen=True):
     """Likewise."""
     rules_of_1_1: bool | msgspec.UnsetType = msgspec.UNSET
     """Unset in the journal of an earlier version, which placed each group by itself."""
+    rules_of_2_0: bool | msgspec.UnsetType = msgspec.UNSET
+    """Unset in the journal of an earlier version, which replays without the rules added in 2.0."""
     may_lead_until: float | msgspec.UnsetType = msgspec.UNSET
     """The end of the last finding that no silent host has rescued a group."""
     not_rescued: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -190,4 +192,5 @@ def initial(
         rules_of_0_5=True,
         rules_of_0_9=True,
         rules_of_1_1=True,
+        rules_of_2_0=True,
     )

@@ -183,11 +183,13 @@ class Readiness:
 
     async def preflight(self) -> PreflightReply:
         """Before a move. If that takes too long, the last finding stands."""
-        found, search = await asyncio.gather(
-            self._ability(ability.WITHIN), self._holders.search(ability.WITHIN)
+        found, search, reviewed = await asyncio.gather(
+            self._ability(ability.WITHIN),
+            self._holders.search(ability.WITHIN),
+            self.written.catch_up(ability.WITHIN),
         )
         unable = self.unable if found is None else found
-        if search is None:
+        if search is None or not (reviewed or search.held or self._stopped):
             return PreflightReply(unable=unable, pending=not unable)
         return PreflightReply(unable=unable or search.held, held=search.held)
 

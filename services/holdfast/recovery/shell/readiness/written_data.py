@@ -35,6 +35,8 @@ REVIEW_EVERY = 20.0
 FIRST_SEARCH, SEARCH_EVERY, AFTER_LOST_EVENTS = 60.0, 3600.0, 600.0
 LISTING_SHARE = 0.005
 """The part of one processor that the lists of open files may take."""
+CATCH_UP_WITHIN = written.LASTS + 1.0
+"""Seconds for which a planned move waits for the review of the latest writes."""
 STORE_WITHIN = 1.0
 """Seconds for which a slow disk may delay the end of recovery."""
 _RUNNING = ("starting", "recovering", "active")
@@ -75,6 +77,8 @@ class WrittenData:
         self._search_at, self._searched, self._list_at = math.inf, -math.inf, 0.0
         self.seen = self._stored = Seen()
         self._file: Path | None = None
+        self._catching_up: asyncio.Task[bool] | None = None
+        self._reuse_until = 0.0
         self._ended = False
         self._logged = ""
         self._found: dict[str, str] = {}
@@ -83,8 +87,8 @@ class WrittenData:
 
     @property
     def found(self) -> dict[str, str]:
-        """By resource, a sentence about its files, while the group runs here."""
-        return self._found if self._phase() in _RUNNING else {}
+        """By resource, a sentence about its files. They stay here when the group has left."""
+        return self._found
 
     @property
     def unobserved(self) -> str:
@@ -107,6 +111,10 @@ class WrittenData:
         with contextlib.suppress(OSError, msgspec.DecodeError):
             stored = await asyncio.to_thread(file.read_bytes)
             self.seen = self._stored = msgspec.json.decode(stored, type=Seen)
+            # The first review takes a moment, in which no planned move may slip through.
+            judged = [name for name, unit in self._units.items() if needs_its_data(unit)]
+            if self._plan.moving is not None:
+                self._report({n: files for n, files in self.seen.data.items() if n in judged})
         self._file = file
         try:
             await self._follow_phases(changed)
@@ -135,13 +143,29 @@ class WrittenData:
             except Exception as error:  # a question must not end the service that holds the lease
                 _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(REVIEW_EVERY if now == "active" else None):
+                reviews = now == "active" or (now == "stopped" and self.seen.data)
+                async with asyncio.timeout(REVIEW_EVERY if reviews else None):
                     if self._phase() == now:
                         await changed()
 
     async def search_now(self, within: float) -> bool:
         """For `holdfast try`: whether a review and a search have ended in time."""
         self._search_at = self._list_at = 0.0
+        return await self._review_within(within)
+
+    async def catch_up(self, within: float) -> bool:
+        """Review the latest writes before a move. Return False if the caller is to ask again.
+
+        The next call then waits for the same review, so constant writes cannot hold a move up.
+        """
+        if self._catching_up is None or clock.monotonic() >= self._reuse_until:
+            self._catching_up = asyncio.create_task(self._review_within(CATCH_UP_WITHIN))
+        done, _ = await asyncio.wait([self._catching_up], timeout=within)
+        if not done:
+            self._reuse_until = clock.monotonic() + CATCH_UP_WITHIN
+        return bool(done)
+
+    async def _review_within(self, within: float) -> bool:
         try:
             async with asyncio.timeout(within):
                 await asyncio.shield(self._review())  # else its search is left out for an hour
@@ -191,6 +215,7 @@ class WrittenData:
             await self._review()
         elif phase == "stopped":
             self._search_at, self._searched = math.inf, -math.inf
+            await self._review()
 
     def _skipped(self) -> list[str]:
         """The paths that follow the group or may stay. One that is being added does neither yet."""
@@ -207,7 +232,8 @@ class WrittenData:
 
     async def _review(self) -> None:
         """Take up what was written since the last review. Raises ActionFailed, OSError."""
-        if self._plan.moving is None or not self._watches:
+        at_rest = self._phase() in ("active", "stopped")
+        if self._plan.moving is None or not self._watches or not at_rest:
             return
         async with self._turn:
             # The watches outlive this actor, and keep each write until its finding is stored.
@@ -224,7 +250,7 @@ class WrittenData:
 
     def _observed(self, writes: dict[str, Writes]) -> dict[str, Iterable[str]]:
         found, began = dict[str, Iterable[str]](), time.thread_time()
-        lists = clock.monotonic() >= self._list_at
+        lists = clock.monotonic() >= self._list_at and self._phase() != "stopped"
         for name, noted in writes.items():
             watch = self._watches[name]
             files, pids = watch.data_among(noted), watch.pids()
@@ -257,13 +283,16 @@ class WrittenData:
         data = await asyncio.to_thread(self._merged, new)
         if self._ended:  # a review for `holdfast try` can outlast `run`
             return False
+        self.known, self.seen = True, Seen(data, self.read())
+        self._report(data)
+        return await self._store(self.seen) and not self._ended
+
+    def _report(self, data: dict[str, dict[str, str]]) -> None:
         self._found = {
             name: with_command(listed([*files.values()]), self._units[name].name, [*files])
             for name, files in data.items()
         }
-        self.known, self.seen = True, Seen(data, self.read())
         self._changed()
-        return await self._store(self.seen) and not self._ended
 
     async def _store(self, seen: Seen) -> bool:
         def write(file: Path) -> None:
@@ -289,7 +318,10 @@ class WrittenData:
             kept = dict[str, str]()
             for file in map(reading.printable_part, files):
                 room = len(kept) < reading.MOST_FOUND
-                if room and not is_below(file, watch.skip) and written.exists(file):
+                # A volume that got the folder on another node lacks this node's files.
+                stranded = self._phase() == "stopped" and file in known.values()
+                settled = reader.own_paths(self._plan) if stranded else watch.skip
+                if room and not is_below(file, settled) and written.exists(file):
                     kept.setdefault(written.folder_of(file, watch.skip), file)
             found[name] = kept
         return {name: files for name, files in found.items() if files}
