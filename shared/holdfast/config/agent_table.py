@@ -75,8 +75,8 @@ ROWS = {
     ),
     "ironic powerman": Worth(Verdict.PROOF, "asks a service that controls the host's power"),
     "docker": Worth(Verdict.PROOF, "says off of a stopped container, and on of a paused one"),
-    "ecloud gce hetzner_cloud ibm_powervs ibm_vpc kubevirt ldom openstack rhevm xenapi zvm "
-    "zvmip": _guests(),
+    "ecloud elfvirt gce hetzner_cloud ibm_powervs ibm_vpc kubevirt ldom openstack rhevm xenapi "
+    "zvm zvmip": _guests(),
     "aliyun aws azure_arm": _guests("is hibernated"),
     "virsh": _guests("sleeps, is saved, or runs on another hypervisor", Confirmation.LIBVIRT),
     "vmware_rest": _guests("is suspended", Confirmation.VCENTER),

@@ -7,12 +7,14 @@ it is asked again whether the order still stands. The `off` of an agent for virt
 confirmed as `holdfast.config.agent_table` says, and an agent that gives no proof is never run.
 """
 
+import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
 
+from holdfast.clock import monotonic
 from holdfast.config.agent_table import why_no_proof
 from holdfast.config.hypervisor_agents import (
     Confirmation,
@@ -24,7 +26,7 @@ from holdfast.config.hypervisor_agents import (
 )
 from holdfast.config.machines import ACCEPT
 from holdfast.config.model import FenceDevice, Node
-from holdfast.fence_agents import libvirt, managers, options, program, times
+from holdfast.fence_agents import ec2, libvirt, managers, options, program, times
 from holdfast.fence_agents.login import Login
 from holdfast.fence_agents.metadata import FenceError
 
@@ -33,6 +35,7 @@ Stands = Callable[[], bool]
 MAX_DETAIL = 1000
 MAX_OUTPUT = 300
 """Characters of an agent's own output in the event log, the last ones."""
+EC2_POLL = 2.0
 _MANAGED = (Confirmation.VCENTER, Confirmation.PROXMOX)
 _OUTCOMES: dict[str, Outcome] = {"on": "on", "off": "off", "saved": "on", "elsewhere": "failed"}
 
@@ -216,6 +219,8 @@ class _Level:
         result = await self._agent_status(device, after_off=False)
         if result.outcome == "on" and confirmation(device) in _MANAGED:
             await self._ask_manager(device)
+        if result.outcome == "on":
+            await self._find_unstopped(device, wait=False)
         return result
 
     async def look(self, device: FenceDevice) -> list[tuple[str, libvirt.Domain]]:
@@ -274,6 +279,8 @@ class _Level:
             return result
         if self._must_be_seen_on(device) and not after_off:
             return self._unconfirmed(device)
+        if state := await self._find_unstopped(device, wait=after_off):
+            return FenceResult("failed", device.agent, f"it says off, but EC2 says {state}")
         power = await self._ask_manager(device) if confirmation(device) in _MANAGED else "off"
         if power == "saved":
             detail = "it is suspended, and can go on: delete its saved state, or resume it"
@@ -295,6 +302,24 @@ class _Level:
             if power != "off":
                 return power
         return "off"
+
+    async def _find_unstopped(self, device: FenceDevice, *, wait: bool) -> str:
+        """Return the state of an instance that may run, if the agent says "off" too early.
+
+        With `wait`, an instance has as long to stop as the agent should have waited for it.
+        """
+        path, order = await self._prepared(device)
+        agent = await program.describe(path)
+        if device.accept_unproven_off or not ec2.says_off_early(agent):
+            return ""
+        deadline = monotonic() + (times.limit(agent, device, order, "off") if wait else 0)
+        login = Login(order, device.timeout)
+        for instance in login.guests:
+            while (state := await ec2.read_state(login, instance)) not in ec2.ENDED:
+                if state not in ec2.ENDING or monotonic() >= deadline or not self._stands():
+                    return state
+                await asyncio.sleep(EC2_POLL)
+        return ""
 
     def _must_be_seen_on(self, device: FenceDevice) -> bool:
         return confirmation(device) is Confirmation.SEEN_ON and not self._config.never_paused
