@@ -57,6 +57,7 @@ from holdfast.failover_decider.shell.inspections import Inspections
 from holdfast.failover_decider.shell.overdue import Overdue
 from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.self_checks import SelfChecks
+from holdfast.failover_decider.shell.stop_memory import StopMemory
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
 from holdfast.local import ticks
@@ -87,6 +88,7 @@ class Decider:
         self._state = self._initial_state()
         self._records: dict[str, RecordSeen] = {}
         """The newest of each group, also of those that the cluster file does not have."""
+        self._stop_memory = StopMemory(runtime.home.state)
         self._record_again_at = 0.0
         self._routine = pace.Routine()
         self._spacing = pace.Spacing()
@@ -195,6 +197,7 @@ class Decider:
         self._rt.spawn(self._voter.vote(), "vote")
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
         self._rt.spawn(self._buckets.remember(), "buckets")
+        self._rt.spawn(self._stop_memory.run(), "stops")
         self._rt.spawn(self._publisher.run(), "standings")
         rt = self._rt
         asking = rescues.watch(rt, lambda: self._state, self._voter.ask_others, self.feed)
@@ -378,6 +381,7 @@ class Decider:
 
     def _on_record(self, record: Any, revision: int) -> None:
         seen = self._records[record.group] = RecordSeen(record, revision)
+        self._stop_memory.note(record)
         self.feed(seen)
 
     def _on_spoiled(self, group: str, revision: int) -> None:

@@ -193,7 +193,8 @@ async def _plan(text: str, source: Survivor, machines: Machines, how: How, user:
         problem = f"its old machine at {old.places()[name].address} is on, and may run groups"
         raise HoldfastError(problem, place=name, cure="switch it off, or leave it its place")
     chosen = sources.choose(parsed(text), machines.survivors, how.discard)
-    text = cluster_file.with_disabled(text, sources.without_data(parsed(text), chosen))
+    stopped = sources.find_stopped(parsed(text), machines.survivors, source.place)
+    text = cluster_file.with_disabled(text, [*sources.without_data(parsed(text), chosen), *stopped])
     return replace(plan, text=as_bytes(text), copies=chosen)
 
 

@@ -25,6 +25,7 @@ from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import Unable
 from holdfast.rescue import files, notices
 from holdfast.rescue.mark import MARK, SUPERSEDED, Mark, Rescue, epoch_above, rebuilt
+from holdfast.rescue.stops import read_stops
 
 POLL = 0.25
 _SWITCH_OFF = "switch that machine off, or rescue the group there"
@@ -167,6 +168,8 @@ def _plan(here: Here, group: str) -> list[str]:
     others = ", ".join(one for one in config.nodes if one != here.place) or "the other hosts"
     lines = [f"{here.place} leaves its cluster, and runs {group}{_at(here, group)}."]
     lines += [f"  volume {one}: {here.currency(one)}" for one in volumes_of(here.cluster, group)]
+    if group in (stops := read_stops(here.state)).reasons:
+        lines.append(f"  {stops.describe(group)}, and this starts it again")
     for name in set(config.requires) - _mark(here).running().keys():
         lines.append(f"  {group} requires {name}, which is not rescued here")
     if notice := files.load(here.state / SUPERSEDED, notices.Notice):

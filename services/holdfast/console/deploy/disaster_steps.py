@@ -46,6 +46,7 @@ _SURVEYED = (
     MARK,
     f"recovery/{CLUSTER}",
     f"failover_decider/{CLUSTER}",
+    "failover_decider/stops.json",
     "recovery/groups/*.json",
     "storage_replication/*/superblock",
     "storage_replication/*/instance",

@@ -25,6 +25,7 @@ from holdfast.rescue import copies, files, sides
 from holdfast.rescue.mark import MARK, PROGRESS, SUPERSEDED, Mark, Progress
 from holdfast.rescue.notices import Notice
 from holdfast.rescue.runtime import last_file
+from holdfast.rescue.stops import read_stops
 from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL
 
@@ -47,6 +48,8 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     commands: list[str]
     splits: list[sides.Split] = []
     cures: list[Cure] = []
+    stopped: dict[str, str] = {}
+    """A sentence for each group that is left out of the advice, since an operator stopped it."""
 
     def text(self) -> str:
         """For people."""
@@ -54,6 +57,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
         lines += [f"! {one}" for one in self.wrong]
         lines += [f"! no answer from {', '.join(self.missing)}"] if self.missing else []
         lines += [f"group {name} is rescued here: {one}" for name, one in self.rescued.items()]
+        lines += [f"{sentence}, so it needs no rescue" for sentence in self.stopped.values()]
         lines += [f"volume {name}: {one}" for name, one in self.copies.items()]
         return "\n".join([*lines, self.advice, *(f"    {one}" for one in self.commands)])
 
@@ -105,6 +109,9 @@ class Here:
             for name, one in self.cluster.groups.items()
             if one.enabled and self.place in one.nodes and name not in rescued
         ]
+        stops = read_stops(self.state)
+        stopped = {name: stops.describe(name) for name in groups if name in stops.reasons}
+        groups = [name for name in groups if name not in stopped]
         commands, splits = [f"holdfast rescue {name}" for name in groups], []
         if notice or (mark and mark.rescues):
             accounts = await sides.gather(self.cluster, self.place, self.state, notice)
@@ -144,6 +151,7 @@ class Here:
             advice=advice,
             commands=commands,
             splits=splits,
+            stopped=stopped,
             cures=[*silent, *(Cure(command=line) for line in commands if not splits)],
         )
 

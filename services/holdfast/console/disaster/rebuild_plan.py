@@ -119,10 +119,13 @@ def lines(plan: Plan, machines: Machines, home: Path) -> list[str]:
         for group in sources.without_data(cluster, plan.copies)
     ]
     found += [
+        f"  {machines.survivors[plan.source].stops().describe(group)}, so it is disabled"
+        for group in sources.find_stopped(cluster, machines.survivors, plan.source)
+    ]
+    found += [
         f"  what only {one} has is given up, and kept beside its copy" for one in plan.discard
     ]
     return [
         *found,
-        "The old records and events are set aside. The groups are stopped, and then every enabled",
-        "group is started, also one that an operator had stopped.",
+        "The old records and events are set aside. The groups are stopped, and started again.",
     ]

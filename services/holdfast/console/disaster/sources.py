@@ -114,6 +114,12 @@ def running(cluster: ClusterFile, survivors: Survivors) -> dict[str, str]:
     return {group: name for _, group, name in sorted(active)}
 
 
+def find_stopped(cluster: ClusterFile, survivors: Survivors, source: str) -> list[str]:
+    """Return the groups that an operator had stopped, unless a survivor has run them since."""
+    stopped = survivors[source].stops().reasons.keys() - running(cluster, survivors).keys()
+    return [name for name in cluster.groups if name in stopped]
+
+
 def records(
     cluster: ClusterFile, survivors: Survivors, chosen: Mapping[str, str], epoch: int
 ) -> list[VolumeRecord]:

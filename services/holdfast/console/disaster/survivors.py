@@ -23,6 +23,7 @@ from holdfast.console.provision.shutting_out import KEY_FILES
 from holdfast.errors import HoldfastError
 from holdfast.rescue import copies
 from holdfast.rescue.mark import MARK, REBUILT, Mark, Rebuilt
+from holdfast.rescue.stops import STOPS, Stops
 
 T = TypeVar("T")
 SSH_PORT = 22
@@ -68,6 +69,10 @@ class Survivor:
     def rebuilt(self) -> Rebuilt:
         """What the last rebuild has left there."""
         return decoded(self.found["secrets"].get(REBUILT), Rebuilt())
+
+    def stops(self) -> Stops:
+        """Return the operators' stops, as the machine's decider last saw them."""
+        return decoded(self.found["state"].get(STOPS), Stops())
 
     def copy(self, volume: str) -> copies.Copy | None:
         """Of a replicated volume."""
