@@ -44,7 +44,7 @@ class Containers:
         self.folder, self.all = folder, list[subprocess.Popen[bytes]]()
         config = folder / "cluster.toml"
         config.write_text(CLUSTER.format(*free_ports(3)))
-        initialise(load(config), folder / "secrets", tls=False)
+        initialise(load(config), folder / "secrets")
 
     def start(self, *command: str) -> subprocess.Popen[bytes]:
         environment = {

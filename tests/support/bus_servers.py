@@ -39,7 +39,7 @@ class Servers:
         self.cluster = load(file)
         self.secrets, self._folder = folder / "secrets", folder
         self._running: dict[str, subprocess.Popen[bytes]] = {}
-        initialise(self.cluster, self.secrets, tls=False)
+        initialise(self.cluster, self.secrets)
 
     def start(self, place: str, cluster: ClusterFile | None = None) -> None:
         """Start one, or start it again; by another cluster file, if one is given."""

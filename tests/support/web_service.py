@@ -89,7 +89,7 @@ async def web_service(
 ) -> AsyncIterator[WebService]:
     """Keys are made in `secrets` beside the cluster file. It must end in order."""
     folder = config.parent
-    credentials.initialise(load(config), folder / "secrets", tls=False)
+    credentials.initialise(load(config), folder / "secrets")
     log, bus = folder / f"web-{place}.log", Bus([server.url], name="test")
     await bus.connect()
     with log.open("wb") as errors:

@@ -65,10 +65,9 @@ class LabCluster(LocalCluster):
     """Its addresses are those of the lab. It is asked through the witness, which outlives most."""
 
     def __init__(
-        self, config: Path, state: Path, lab: Lab, on_report: Callable[[str], None], *, tls: bool
+        self, config: Path, state: Path, lab: Lab, on_report: Callable[[str], None]
     ) -> None:
         super().__init__(config, state, on_report=on_report)
-        self._tls = tls
         self.lab_places: dict[str, LabPlace] = {}
         for name in self.places:
             place = LabPlace(
@@ -83,7 +82,7 @@ class LabCluster(LocalCluster):
 
     async def start(self) -> None:
         """Start every place."""
-        credentials.initialise(self.cluster, self.secrets, tls=self._tls)
+        credentials.initialise(self.cluster, self.secrets)
         here = LocalState(config=str(self.config), secrets=str(self.secrets))
         write(self.state / CLUSTER_FILE, msgspec.json.encode(here))
         await self._start_places()
@@ -106,8 +105,6 @@ class NetworkCluster(RunningCluster):
     `fencing`: what ends a host: a fence device, a watchdog outside of it, or nothing but its lease.
     `shared`: both hosts write to one journal; else each has one of its own.
     """
-
-    tls = False
 
     def __init__(self, folder: Path, lab: Lab, *, fencing: Fencing, shared: bool = True) -> None:
         self.lab, self.folder = lab, folder
@@ -139,7 +136,7 @@ class NetworkCluster(RunningCluster):
         config.write_text(self.edited(text))
         self.urls = {name: f"http://{lab.address(name)}:{PORT}" for name in HOSTS}
         self.reports: list[str] = []
-        made = LabCluster(config, state, lab, self.reports.append, tls=self.tls)
+        made = LabCluster(config, state, lab, self.reports.append)
         self.local = self.network = made
 
     def edited(self, text: str) -> str:

@@ -11,9 +11,7 @@ REPLICATION = 7790
 
 
 class NetworkVolumeCluster(NetworkCluster, VolumeCluster):
-    """As NetworkCluster; members are reached on the second network, which takes TLS."""
-
-    tls = True
+    """As NetworkCluster; members are reached on the second network."""
 
     def __init__(self, folder: Path, lab: Lab, *, fencing: Fencing, shared: bool = True) -> None:
         super().__init__(folder, lab, fencing=fencing, shared=shared)

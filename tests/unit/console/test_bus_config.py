@@ -109,15 +109,15 @@ def test_a_user_without_key_is_an_error() -> None:
 @pytest.mark.parametrize("with_tls", [False, True])
 def test_the_real_server_accepts_it(tmp_path: Path, with_tls: bool) -> None:
     secrets = tmp_path / 'se "crets'
-    credentials.initialise(CLUSTER, secrets, tls=with_tls)
+    credentials.initialise(CLUSTER, secrets)
     place = secrets / "alpha"
     tls = credentials.server_tls(place)
-    assert (tls is not None) == with_tls
-    assert accepted(tmp_path, place, tls) == ""
+    assert tls is not None
+    assert accepted(tmp_path, place, tls if with_tls else None) == ""
 
 
 def test_the_real_server_refuses_a_wrong_one(tmp_path: Path) -> None:
-    credentials.initialise(CLUSTER, tmp_path / "secrets", tls=False)
+    credentials.initialise(CLUSTER, tmp_path / "secrets")
     tls = TlsFiles(ca="/absent", certificate="/absent", key="/absent")
     assert "/absent" in accepted(tmp_path, tmp_path / "secrets" / "alpha", tls)
 

@@ -34,7 +34,7 @@ def contents(folder: Path) -> dict[str, bytes]:
 
 
 def test_every_user_gets_a_key_of_its_own(tmp_path: Path) -> None:
-    made = credentials.initialise(CLUSTER, tmp_path, tls=False)
+    made = credentials.initialise(CLUSTER, tmp_path)
     assert {path.name for path in (tmp_path / "w").glob("*.nk")} == {
         "failover_decider.nk",
         "notifier.nk",
@@ -42,7 +42,7 @@ def test_every_user_gets_a_key_of_its_own(tmp_path: Path) -> None:
     }
     register = credentials.read_register(tmp_path / "beta")
     assert set(register) == set(users(CLUSTER))
-    assert len(set(register.values())) == len(register) == len(made)
+    assert len(set(register.values())) == len(register) == sum(p.suffix == ".nk" for p in made)
     assert all(key.startswith("U") and len(key) == 56 for key in register.values())
     for user, key in register.items():
         assert credentials.public_key(credentials.seed_file(tmp_path, user)) == key
@@ -115,11 +115,11 @@ def test_certificates_verify_and_name_their_place(tmp_path: Path) -> None:
 
 
 def test_errors_name_the_file_and_the_cure(tmp_path: Path) -> None:
-    credentials.initialise(CLUSTER, tmp_path, tls=False)
+    credentials.initialise(CLUSTER, tmp_path)
     seed = tmp_path / "alpha" / "monitor.nk"
     seed.write_text("SUnonsense")
     with pytest.raises(HoldfastError, match=r"monitor\.nk: not a readable nkey seed"):
-        credentials.initialise(CLUSTER, tmp_path, tls=False)
+        credentials.initialise(CLUSTER, tmp_path)
     with pytest.raises(HoldfastError, match=r"--san gamma: not a place"):
         credentials.initialise(CLUSTER, tmp_path / "b", tls=True, names={"gamma": ["x"]})
     with pytest.raises(HoldfastError, match="no public keys here"):
@@ -128,7 +128,7 @@ def test_errors_name_the_file_and_the_cure(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("codec", ["utf-8-sig", "utf-16"])
 def test_keys_that_an_editor_saved_are_the_same(tmp_path: Path, codec: str) -> None:
-    credentials.initialise(CLUSTER, tmp_path, tls=False)
+    credentials.initialise(CLUSTER, tmp_path)
     seed = tmp_path / "operator/operator.nk"
     files = (seed, tmp_path / "alpha/route.token", tmp_path / "alpha/public_keys.json")
     before = (read_seed(seed), credentials.public_key(seed))

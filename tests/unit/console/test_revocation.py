@@ -153,7 +153,7 @@ def test_a_place_takes_new_keys_of_its_own_but_not_those_of_others(keys, machine
     machine(Home(keys).bundle(TEXT, "alpha"))
     shutting_out.give_new_keys(keys, CLUSTER, "alpha")
     key_steps.require_own_keys(Home(keys).bundle(TEXT, "alpha"), "alpha")
-    credentials.initialise(CLUSTER, tmp_path / "other", tls=False)
+    credentials.initialise(CLUSTER, tmp_path / "other")
     for folder, place in ((keys, "beta"), (tmp_path / "other", "alpha")):
         with pytest.raises(Failed, match="another key"):
             key_steps.require_own_keys(Home(folder).bundle(TEXT, place), place)

@@ -85,7 +85,7 @@ def test_a_cluster_on_this_machine_avoids_a_port_that_is_taken(tmp_path: Path) -
 
 
 def test_keys_of_an_earlier_version_still_configure_the_bus(tmp_path: Path) -> None:
-    credentials.initialise(cluster(), tmp_path, tls=False)
+    credentials.initialise(cluster(), tmp_path)
     keys = {
         user: key for user, key in credentials.read_register(tmp_path).items() if "web@" not in user
     }
@@ -100,7 +100,7 @@ def test_a_token_counts_only_from_its_signer_until_its_end_and_the_next_password
     tmp_path: Path,
 ) -> None:
     file = with_web(users=ANN)
-    credentials.initialise(file, tmp_path, tls=False)
+    credentials.initialise(file, tmp_path)
     keys, listed = credentials.read_register(tmp_path), operators.read(tmp_path)
     claim = Claim(name="ann", until=100.0, signer="web@beta", basis=sign_in.basis_of(NOBODY))
 

@@ -25,6 +25,7 @@ from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
 from holdfast.console.provision import certificates, credentials, key_list
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
+from holdfast.console.provision.encryption import TlsMissing, needs_tls
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
@@ -47,8 +48,8 @@ def init(
 ) -> int:
     """Create a folder with the cluster file, keys, certificates and a bundle for each place.
 
-    Existing keys are never replaced. With `--config`, the command creates only keys, unless you add
-    `--bundles`.
+    Existing keys are never replaced. With `--config`, the command creates only keys and
+    certificates, unless you add `--bundles`.
 
     The command exits with 0 if the folder is complete, and 2 after a refusal or an error.
 
@@ -59,9 +60,10 @@ def init(
     out
         The folder to create. The default is $HOLDFAST_HOME.
     bundles
-        With `--config`, also create certificates and bundles.
+        With `--config`, also create bundles.
     tls
-        Also create certificates and a certificate authority, whose key stays in `ca`.
+        Create certificates also for a cluster on loopback, or add them to a folder that has none.
+        Every other cluster gets them anyway. The authority's key stays in `ca`.
     renew
         Renew all certificates, with the same authority, keys and names.
     certificate_days
@@ -82,7 +84,9 @@ def init(
         from holdfast.console.deploy.home import create_home
 
         names = _names(san or [])
-        places = create_home(out, config, layout, deployment, renew=renew, names=names, days=days)
+        places = create_home(
+            out, config, layout, deployment, renew=renew, names=names, tls=tls, days=days
+        )
         for place in places:
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
@@ -201,6 +205,8 @@ def bus_config(
         raise ConfigError(str(config), in_order(file, local))
     files = credentials.bus_files(cluster, place, secrets, str(store))
     tls = credentials.server_tls(secrets)
+    if tls is None and needs_tls(cluster):
+        raise TlsMissing(secrets)
     before = _contents(folder(out))
     group = known_group(out) if user is None else group_of(user)
     for name, content in files.items():

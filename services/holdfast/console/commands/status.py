@@ -31,6 +31,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.console import verdict
 from holdfast.console.deploy import custody
 from holdfast.console.disaster import local
+from holdfast.console.provision import encryption
 from holdfast.errors import HoldfastError
 from holdfast.history import channels
 from holdfast.keys import clocks
@@ -106,6 +107,8 @@ async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int
     own = [*_own_keys(where.secrets), *await _own_clock(bus, reply)]
     found = [*findings(reply), *notices, *(Finding(text, wrong=False) for text in own)]
     found += verdict.of_light_witnesses(where.cluster, reply)
+    if encryption.is_exposed(where.cluster, bus):
+        found.append(Finding(f"{encryption.PROBLEM}: {encryption.REMEDY}"))
     lost = any(node.state == "dead" for node in reply.nodes)
     lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
     passing = any(one.wrong for one in found) and not lost and not lasting

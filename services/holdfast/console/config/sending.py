@@ -18,6 +18,7 @@ from holdfast.config.comparison import same
 from holdfast.console.config import copies, verified, versions
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file
+from holdfast.console.provision.encryption import TlsMissing, is_exposed
 from holdfast.keys.confirmation import OPERATOR, signer_name
 from holdfast.wire import Refused, StatusReply
 from holdfast.wire.configurations import ApplyRequest, Configuration
@@ -40,6 +41,8 @@ async def send(
     A file in use that nobody applied is stored first, so that a rollback finds it; but only if
     it is verified. `details` gets the lines about a success instead of `console`.
     """
+    if is_exposed(new.cluster, bus):
+        raise TlsMissing(new.cluster.cluster.name)
     began, details = monotonic(), details or console
 
     def signed(text: bytes, number: int, why: str) -> Configuration:

@@ -266,6 +266,7 @@ def create_home(
     *,
     renew: bool,
     names: dict[str, list[str]],
+    tls: bool = False,
     days: int | None = None,
 ) -> list[str]:
     """Fill the folder with cluster file, keys and bundles; returns the places.
@@ -299,8 +300,7 @@ def create_home(
         chooses_watchdogs=before.chooses_watchdogs or not (out / OPERATOR).exists(),
     )
     settings.check()
-    # A cluster that runs without TLS cannot get it one place at a time.
-    tls = not (out / OPERATOR).exists() or (out / "ca").exists()
+    tls = tls or not (out / OPERATOR).exists() or (out / "ca").exists()
     keep_days(out, days)
     credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
     home.keep_settings(settings)

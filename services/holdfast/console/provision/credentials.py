@@ -13,6 +13,7 @@ from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import certificates, key_list
 from holdfast.console.provision.bus_config import ROUTES_FILE, TlsFiles, render, render_routes
+from holdfast.console.provision.encryption import TlsMissing, has_tls, needs_tls
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.operators import new_seed, reconcile
 from holdfast.console.provision.permissions import PEOPLE, users
@@ -37,11 +38,14 @@ def initialise(
     cluster: ClusterFile,
     out: Path,
     *,
-    tls: bool,
+    tls: bool = False,
     renew: bool = False,
     names: Mapping[str, list[str]] | None = None,
 ) -> list[Path]:
     """Make what is missing under `out`; returns the files made.
+
+    A new cluster that leaves loopback gets certificates without `tls`. One that exists must ask for
+    them, since it cannot get TLS one machine at a time.
 
     `renew`: all certificates are made anew. `names` are further DNS names per place, for its
     certificate. Raises HoldfastError when the
@@ -49,6 +53,10 @@ def initialise(
     """
     folder(out)
     fresh = not key_list.read_register(out)
+    if needs_tls(cluster) and not (tls or has_tls(out)):
+        if not fresh:
+            raise TlsMissing(out)
+        tls = True
     shut_out = key_list.shut_out(out)
     places = {name: one for name, one in cluster.places().items() if name not in shut_out}
     made = _make_seeds(out, [u for u in users(cluster) if key_list.place_of(u) not in shut_out])
@@ -56,7 +64,7 @@ def initialise(
     token = _route_token(out / ROUTE_TOKEN)
     if renew:
         made += certificates.renew(places, PEOPLE, out, names or {}, everything=True)
-    elif tls:
+    elif tls or (has_tls(out) and not all((seed.parent / "ca.pem").exists() for seed in made)):
         made += certificates.issue_missing(places, PEOPLE, out, names or {})
     for path in (out / place / ROUTE_TOKEN for place in places if (out / place).is_dir()):
         if not (path.exists() and rotating(out)):

@@ -78,7 +78,7 @@ def give_new_keys(folder: Path, cluster: ClusterFile, place: str) -> None:
     key_list.change(
         folder, lambda one: replace(one, shut_out=[name for name in one.shut_out if name != place])
     )
-    credentials.initialise(cluster, folder, tls=False)
+    credentials.initialise(cluster, folder)
 
 
 def note_move(folder: Path, place: str, address: str | None) -> None:

@@ -16,6 +16,7 @@ from holdfast.config.load import load
 from holdfast.console.config import copies
 from holdfast.console.config.validation import refuse_claims
 from holdfast.console.provision import credentials, key_list
+from holdfast.console.provision.encryption import needs_tls
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox import local_place, preflight, web_pages
 from holdfast.console.sandbox.bus_health import healthy
@@ -94,7 +95,7 @@ class LocalCluster:
             await self._refuse_second()
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
-            credentials.initialise(self.cluster, self.secrets, tls=False)
+            credentials.initialise(self.cluster, self.secrets, tls=needs_tls(self.cluster))
             copies.note_seen(self.secrets, self.config.read_bytes())
             self.web_urls = web_pages.prepare(self.cluster, self.run_dir, wanted=self._web)
             local = LocalState(

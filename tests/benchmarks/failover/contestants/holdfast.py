@@ -56,8 +56,6 @@ setsid "$PYTHON" -m {module} --config {config} --place {place} \\
 class Holdfast(OnNodes):
     """One profile, with the power switch as fence device or without."""
 
-    tls = False
-
     def __init__(
         self,
         lab: Lab,
@@ -145,7 +143,7 @@ class Holdfast(OnNodes):
     async def boot(self) -> None:
         """The first call makes the keys."""
         if not self._secrets.exists():
-            credentials.initialise(load(self._config), self._secrets, tls=self.tls)
+            credentials.initialise(load(self._config), self._secrets)
         self._booted |= {name: time.time() for name, node in self.nodes.items() if not node.on}
         await super().boot()
 

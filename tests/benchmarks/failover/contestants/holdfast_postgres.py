@@ -69,8 +69,6 @@ class Postgres(Holdfast):
     """To answer is to commit a row."""
 
     faults: Sequence[str] = (HOST,)
-    tls = True
-    """A volume is not replicated over a network without it."""
 
     def __init__(self, lab: Lab, folder: Path) -> None:
         self._folder = folder
