@@ -40,6 +40,7 @@ from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import counts, device
 from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
+from holdfast.recovery.shell.originals import Originals
 from holdfast.recovery.shell.questions import Question, Questions
 from holdfast.recovery.shell.rehearsals.manager import Rehearsals
 from holdfast.recovery.shell.releases import Releases
@@ -91,6 +92,7 @@ class Recovery:
         self._subject = subjects.command(rt.place, "recovery")
         self._dead_man = DeadMan()
         self._maintenance = Maintenance(rt.place, rt.boot, monotonic())
+        self._originals = Originals(lambda: rt.cluster, rt.state)
         journal = Journal(rt.state)
         self._ancestry = AncestryTracker(self._dead_man, journal.logs)
         self._starting = 0
@@ -183,6 +185,7 @@ class Recovery:
             self._rt.spawn(self._roles.run(), "changes of role"),
             answers,
             self._rt.spawn(self._releases.run(self._booting.over), "releases"),
+            self._rt.spawn(self._originals.run(self._booting.over), "originals"),
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
             self._rt.spawn(schedulers.keep_off(lambda: self._sockets().values()), "schedulers"),
         ]

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.support.originals import original_of
 from tests.system.apps import live_guest
 from tests.system.apps.live_guest import FILE_DISK, Observer
 from tests.system.apps.site import opened
@@ -174,9 +175,11 @@ def test_it_is_adopted_while_it_writes_although_the_command_is_killed(site, erp)
     assert "Holdfast protects erp" in beta.does("virsh start erp")[1]
     copies = {one: read(beta, f"/var/lib/holdfast-volumes/{one}.raw") for one in volumes.values()}
     assert copies["erp-vda"][1 << 20 : 8 << 20] == read(alpha, f"{IMAGES}/base.raw")[1 << 20 :]
-    assert copies["erp-vdb"][:ODD] == read(alpha, f"{IMAGES}/odd.raw.before-holdfast")
+    assert copies["erp-vdb"][:ODD] == read(alpha, original_of(alpha, f"{IMAGES}/odd.raw"))
     assert copies["erp-vdc"] == read(alpha, "/srv/device.raw")
-    alpha.run(f"qemu-img check {IMAGES}/top.qcow2.before-holdfast; ! ls {IMAGES}/top.qcow2")
+    top = original_of(alpha, f"{IMAGES}/top.qcow2")
+    assert not alpha.run(f"find {IMAGES} -maxdepth 1 -name 'top.qcow2*'").strip()
+    alpha.run(f"mv {top} {IMAGES}/back.qcow2; qemu-img check {IMAGES}/back.qcow2")
     alpha.run("losetup --detach $(losetup -nO NAME -j /srv/device.raw)")
     assert group(site, "erp")["owner"] == "alpha"
 

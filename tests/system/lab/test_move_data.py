@@ -9,6 +9,7 @@ import os
 import pytest
 
 from tests.support.debian import POSTGRESQL
+from tests.support.originals import original_of
 from tests.system.lab.machines import need
 from tests.system.lab.moving_site import (
     ADDRESS,
@@ -84,7 +85,7 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
             site.until("moved", lambda: not site.cluster.holdfast(switchover)[0])
         site.writes_on("alpha")
         original = DATA if unit else "/var/lib/docker/volumes/shop_db/_data"
-        alpha.run(f"test -e {original}.before-holdfast/PG_VERSION && mountpoint {original}")
+        alpha.run(f"test -e {original_of(alpha, original)}/PG_VERSION && mountpoint {original}")
 
 
 def begin(site):

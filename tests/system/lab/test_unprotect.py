@@ -6,6 +6,7 @@ import pytest
 
 from tests.support import lab
 from tests.support.debian import POSTGRESQL
+from tests.support.originals import original_of
 from tests.system.lab.container_host import ContainerHost
 from tests.system.lab.machines import need
 from tests.system.lab.moving_site import ADDRESS, PACKAGE, PROJECT, UNIT, Site, running
@@ -107,9 +108,10 @@ def test_a_unit_returns_to_another_node_and_is_protected_again(tmp_path):
         is_clean(site, alpha, beta)
         is_healthy(site)
         assert GROUP not in site.cluster.holdfast("config show")[1]
-        beta.run(f"test -e {DATA}.holdfast-replaced-*/own && test ! -e {DATA}/own")
+        replaced = original_of(beta, DATA, ".holdfast-replaced-*")
+        beta.run(f"test -e {replaced}/own && test ! -e {DATA}/own")
         assert not beta.run(f"find {DATA} ! -user postgres").strip()
-        alpha.run(f"test -e {DATA}.before-holdfast/PG_VERSION && test ! -e {DATA}")
+        alpha.run(f"test -e {original_of(alpha, DATA)}/PG_VERSION && test ! -e {DATA}")
         reboot(alpha, beta)
         site.until("started at boot", lambda: runs(beta))
         assert alpha.run(f"systemctl show -P ActiveState {UNIT}").strip() == "inactive"
@@ -174,7 +176,7 @@ def test_a_compose_project_gets_its_data_and_its_restart_policy_back(tmp_path):
         has_every_write(site, alpha)
         is_clean(site, alpha, beta)
         assert [host.run(POLICIES).split() for host in (alpha, beta)] == [["always"], ["no"]]
-        alpha.run(f"test -e {VOLUME}.holdfast-original-*/PG_VERSION")
+        alpha.run(f"test -e {original_of(alpha, VOLUME, '.holdfast-original-*')}/PG_VERSION")
 
         beta.run("docker start $(docker ps -aqf name=web)")
         reboot(alpha)
@@ -217,7 +219,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_its_return(tmp_path)
         alpha.run(f"{HELD_RSYNC}systemctl start {UNIT}")
         site.fill(15)
         site.protect(UNIT, 0, "is protected")
-        alpha.run(f"rm -r {DATA}.before-holdfast")
+        alpha.run(f"rm -r {original_of(alpha, DATA)}")
 
         def begin(until: str) -> str:
             # Started in the background, it would ignore SIGINT.

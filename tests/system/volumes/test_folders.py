@@ -20,7 +20,8 @@ from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting, measuring, mounting, moving
 from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import PROGRAM, FoldersResource
-from holdfast.kinds.folders.task import KEPT, Outcome, Request
+from holdfast.kinds.folders.task import Outcome, Request
+from holdfast.local import aside
 from holdfast.structs import replace
 from tests.support.mounting import cleared
 from tests.system.volumes import interrupted_start
@@ -105,6 +106,17 @@ class Node:
             run("mount", "-o", "loop", Path(f"{point}.new").rename(f"{point}.img"), point)
 
 
+def original(folder: Path) -> Path:
+    """Return where a folder at the top of its disk is kept."""
+    return folder.parent / aside.ON_OTHER_DISKS / f"{folder.name}{aside.KEPT}"
+
+
+def exposed(node: Node) -> set[str]:
+    """Return the names of whatever else lies beside the data."""
+    expected = {node.data.name, node.log.name, aside.ON_OTHER_DISKS}
+    return {one.name for one in node.disk.iterdir()} - expected
+
+
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     need_devices("/dev/loop-control")
@@ -135,6 +147,7 @@ def test_an_interruption_at_any_step_leaves_one_whole_copy(node, to, fault):
         code = subprocess.run(argv, env=environment, timeout=120).returncode
         if fault == "power":
             node.lose_power()
+        assert not exposed(node), step
         node.stop()
         sides.add(side := node.start())
         assert node.read() == {"newest"}, step
@@ -169,7 +182,7 @@ def test_owners_modes_acls_attributes_links_and_holes_are_kept(node):
     run("sh", "-c", 'cd "$1"; rm second gone; echo other >second', "sh", node.data)
     before = described(node.data)
     assert node.move() == ("volume", "")
-    assert described(node.data) == before == described(Path(f"{node.data}{KEPT}"))
+    assert described(node.data) == before == described(original(node.data))
     assert (node.data / "sparse").stat().st_blocks < 100
 
 
@@ -283,7 +296,7 @@ def test_no_start_is_on_data_that_may_be_outdated(node):
 
     # The operator has returned to the originals, and moves them again onto the same volume.
     for one in (node.data, node.log):
-        Path(f"{one}{KEPT}").rename(one)
+        original(one).rename(one)
     node.task = replace(node.task, move_id="second")
     side, problem = node.move()
     assert (side, node.read()) == ("local", {"old"})

@@ -6,16 +6,15 @@ import os
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, returning
-from holdfast.kinds.folders.task import KEPT, RETURNING
+from holdfast.local import aside
 from holdfast.structs import replace
 from tests.system.volumes import interrupted_start
-from tests.system.volumes.test_folders import described, node  # noqa: F401 (a fixture)
+from tests.system.volumes.test_folders import described, exposed, node, original  # noqa: F401 (a fixture)
 from tests.system.volumes.tools import run
 
 pytestmark = [pytest.mark.volumes, pytest.mark.timeout(900)]
@@ -34,7 +33,7 @@ def protected(host):
     host.move()
     host.stop()
     host.task = replace(host.config, moving_from=None, move_id=None).task()
-    shutil.rmtree(f"{host.log}{KEPT}")
+    shutil.rmtree(original(host.log))
     (host.log / "file").write_text("own")
     host.start()
     host.write("old")
@@ -46,9 +45,10 @@ def copy_back(host):
         returning.live_pass(host.task, "alpha", lambda _: None)
 
 
-def beside(host):
-    """The contents of the folders that lie beside the data."""
-    found = [one for one in host.disk.iterdir() if one not in (host.data, host.log)]
+def kept(host):
+    """Return the contents of the folders that are set aside."""
+    assert not exposed(host)
+    found = (host.disk / aside.ON_OTHER_DISKS).iterdir()
     return sorted((one / "file").read_text() for one in found)
 
 
@@ -72,7 +72,7 @@ def test_an_interruption_at_any_step_leaves_the_newest_data_and_deletes_none(hos
         assert host.read() == {"newest"}, step
         host.write("later")
         assert (host.move("local"), host.read()) == (("local", ""), {"later"}), step
-        assert beside(host) == ["original", "own"], step
+        assert kept(host) == ["original", "own"], step
         assert (host.store / f"files{host.data}/file").read_text() in ("newest", "later")
         if code == interrupted_start.UNTOUCHED:
             break
@@ -94,14 +94,14 @@ def test_the_folders_arrive_as_they_are_on_the_volume(host):
     before = described(host.data)
     assert host.move("local") == ("local", "")
     assert described(host.data) == before
-    assert not Path(f"{host.data}{KEPT}").exists(), "it would keep `protect` from moving it again"
+    assert not original(host.data).exists(), "it would keep `protect` from moving it again"
 
 
 def test_nothing_starts_on_an_unfinished_copy_or_on_another_node(host):
     copy_back(host)
     host.stop()
     record = (host.store / "moved").rename(host.store / "lost")
-    shutil.rmtree(f"{host.data}{KEPT}")
+    shutil.rmtree(original(host.data))
     with pytest.raises(Problem, match="does not have the data"):
         host.start()
     record.rename(host.store / "moved")
@@ -140,7 +140,7 @@ def test_a_copy_that_would_take_the_reserve_of_the_disk_does_not_begin(host):
     assert shutil.disk_usage(host.disk).free > 20 << 20
     with pytest.raises(Problem, match="beyond the disk's reserve"):
         copy_back(host)
-    assert not Path(f"{host.data}{RETURNING}").exists()
+    assert not aside.find(str(host.data), aside.RETURNING)
     (host.disk / "filler").unlink()
     copy_back(host)
     assert not returning.measure(host.task).problems, "what is copied needs no more room"
@@ -162,4 +162,4 @@ def test_another_node_loses_only_the_mount_points_that_holdfast_made(host):
     run("umount", host.store)
     returning.remove_mount_points(host.task)
     assert [one.exists() for one in (host.data, host.log, host.store)] == [False, True, False]
-    assert Path(f"{host.data}{KEPT}/file").exists()
+    assert (original(host.data) / "file").exists()

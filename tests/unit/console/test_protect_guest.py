@@ -160,7 +160,6 @@ def test_a_disk_is_redirected_and_all_else_stays():
             "vdb: it is a device",
         ),
         (guest(stored=XML.replace("/dev/vg/data", "/dev/vg/new")), "vdb is not the same"),
-        (guest(storage=SHARE | {"/dev/vg/data.before-holdfast": ""}), "move it away"),
         (guest(sizes={"vda": 17 << 40, "vdb": GIB, "vdc": GIB}), "at most 16 TiB"),
     ],
 )

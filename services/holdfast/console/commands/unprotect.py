@@ -1,6 +1,5 @@
 """`holdfast unprotect`: shows how a group's service is returned to this host, and returns it."""
 
-import glob
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +25,8 @@ from holdfast.console.unprotect import following, guest
 from holdfast.console.unprotect import plan as plans
 from holdfast.console.unprotect.plan import Local, Plan
 from holdfast.errors import HoldfastError
-from holdfast.kinds.folders.task import KEPT, printable
+from holdfast.kinds.folders.task import printable
+from holdfast.local import aside
 from holdfast.local.boot import boot_id
 
 
@@ -165,9 +165,8 @@ def _conclude(console: Console, plan: Plan, left: dict[str, str]) -> None:
     runs = "" if plan.removed else f", and runs on {plan.node}"
     console.print(f"{plan.group} is no longer protected{runs}", style="green")
     for path in plan.parts.folders.paths if plan.parts.folders else []:
-        for suffix in (KEPT, ".holdfast-"):
-            for old in sorted(glob.glob(f"{glob.escape(path)}{suffix}*")):
-                console.print(f"older data stays until you delete it: {printable(old)}")
+        for old in aside.find_all(path):
+            console.print(f"older data stays until you delete it: {printable(old)}")
     for sentence in plans.kept(plan):
         console.print(sentence)
     for warning in plans.warnings(plan):

@@ -22,7 +22,8 @@ from holdfast.console.protect.proposal import GroupOptions, propose
 from holdfast.console.protect.result import conclude
 from holdfast.console.protect.takeover import Takeover, Unreached
 from holdfast.kinds.adoptable import may_stay
-from holdfast.kinds.folders.task import KEPT, printable
+from holdfast.kinds.folders.task import printable
+from holdfast.local import aside
 from holdfast.parsing.sizes import spelled
 
 
@@ -53,8 +54,7 @@ class Run:
             return 0
         await move.run()
         paths = [plan.guest.layers[target][0] for target in plan.destinations]
-        kept = (one if one.startswith("/dev/") else one + KEPT for one in paths)
-        await conclude(takeover, paths, ", ".join(kept))
+        await conclude(takeover, paths, _name_originals(paths))
         return 0
 
     async def service(self, found: Found, options: GroupOptions) -> int:
@@ -86,9 +86,7 @@ class Run:
             moved = [*moved, *more]
         checks = await further_checks.identify(takeover, draft.found.members)
         takeover.draft = replace(takeover.draft, checks=checks)
-        await conclude(
-            takeover, moved, f"{moved[0] if len(moved) == 1 else 'FOLDER'}{KEPT}", proposed.jobs
-        )
+        await conclude(takeover, moved, _name_originals(moved), proposed.jobs)
         return 0
 
     async def _bring(self, takeover: Takeover, folders: list[str]) -> bool:
@@ -171,7 +169,8 @@ class Run:
             await addition.leave(change, found, leave)
         if plan.used:
             await addition.move(change, found, plan, self.timeout, self.max_downtime)
-            self.console.print(f"it runs with that on the volume; FOLDER{KEPT} is the original")
+            kept = printable(_name_originals(list(plan.used)))
+            self.console.print(f"it runs with that on the volume; this node keeps {kept}")
         await further_checks.identify(change, [unit for unit, _ in new.units])
         return 0
 
@@ -190,3 +189,11 @@ class Run:
             reason=self.reason,
             details=self.details,
         )
+
+
+def _name_originals(paths: Sequence[str]) -> str:
+    """Return where the originals are now. A block device keeps its name."""
+    return ", ".join(
+        path if path.startswith("/dev/") else aside.find(path, aside.KEPT) or f"a copy of {path}"
+        for path in paths
+    )

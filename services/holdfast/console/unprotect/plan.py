@@ -19,7 +19,7 @@ from holdfast.kinds.adoptable import AdoptableSection, unmanaged
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
-from holdfast.kinds.folders.task import KEPT, Returnable
+from holdfast.kinds.folders.task import Returnable
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local.mounts import within
@@ -256,8 +256,8 @@ def _of_data(plan: Plan) -> Iterator[str]:
         downtime = roughly(plan.downtime(last_pass))
         yield f"estimated downtime: {downtime}, once, after the data is copied"
     yield (
-        f"older files of this node in these folders, and FOLDER{KEPT}, are renamed and kept: "
-        "`rm -r` deletes them"
+        "older files of this node in these folders, and their originals, are kept where only root "
+        "can read them"
     )
 
 

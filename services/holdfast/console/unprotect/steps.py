@@ -149,7 +149,7 @@ class Steps:
             self._unmoved = bool(section.moving_from)
             return None
         self._announce("copy the data while the service runs")
-        self._state = "it still runs on the volume; FOLDER.holdfast-returning is an unfinished copy"
+        self._state = "it still runs on the volume; the local copy is unfinished"
         task = replace(task, moving_from="", move_id="")
         mover = Mover(self._change, task, self._slowest, node, self._timeout)
         expected = self._plan.downtime(await mover.copy("copy-back"))

@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -71,14 +71,16 @@ def walk(folder: str) -> Iterator[tuple[str, os.stat_result]]:
                         waiting.append(name)
 
 
-def scan(paths: Sequence[str], copied: set[bytes], suffix: str = "") -> Scan:
-    """Return the state of the folders, which now have `suffix` in their names.
+def scan(
+    paths: Sequence[str], copied: set[bytes], renamed: Mapping[str, str] | None = None
+) -> Scan:
+    """Return the state of the folders. `renamed` says where each lies now, if not at its path.
 
     `copied` has the signatures of an earlier pass.
     """
     found, before = Scan(), time.time() - SETTLED_AFTER
     for path in paths:
-        for name, about in walk(path + suffix):
+        for name, about in walk(renamed[path] if renamed else path):
             whole = f"{path}/{name}"
             # An overlay gives a folder a new number whenever the kernel reads it anew.
             inode = 0 if stat.S_ISDIR(about.st_mode) else about.st_ino

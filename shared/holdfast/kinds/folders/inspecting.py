@@ -42,10 +42,13 @@ def unmovable(path: str) -> str:
     return ""
 
 
-def writers(paths: Sequence[str], but: Sequence[int] = ()) -> list[str]:
+def writers(
+    paths: Sequence[str], but: Sequence[int] = (), *, through_parents: bool = True
+) -> list[str]:
     """Who could write to these folders after their move, in words.
 
-    `but`: processes whose control groups are left out.
+    `but`: processes whose control groups are left out. Without `through_parents`, the mount of a
+    folder above does not count.
     """
     own = tuple(filter(None, map(_cgroup, map(str, but))))
     host, spaces = mounts.read(), namespaces.find()
@@ -61,6 +64,7 @@ def writers(paths: Sequence[str], but: Sequence[int] = ()) -> list[str]:
                     _of_mount(path, home, one, pid)
                     for one in reaching.bypasses(path, home, table, following)
                     if not reaching.inherited(one, home, table, host)
+                    if through_parents or mounts.within(one.root, reaching.on_disk(path, home))
                 ]
     # Files on other file systems are not even looked at, since their server may be dead.
     devices = {home.device for home in homes.values()}

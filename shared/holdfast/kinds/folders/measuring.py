@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from holdfast.kinds.folders import inspecting
 from holdfast.kinds.folders.copying import walk
-from holdfast.kinds.folders.task import KEPT, Measured, printable
-from holdfast.local import mounts
+from holdfast.kinds.folders.task import Measured, printable
+from holdfast.local import aside, mounts
 
 CHANGING_WITHIN = 120.0
 """Seconds: a file written more recently is expected to be a part of the last pass."""
@@ -51,7 +51,8 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
         links = _outward(found[path].links, found) if follow else ()
         waiting += [target for link, target in links if _is_data(table, link, target)]
     problems = inspecting.writers(list(found), service)
-    problems += [f"{p}{KEPT} exists: move it away" for p in found if os.path.lexists(p + KEPT)]
+    originals = filter(None, (aside.find(path, aside.KEPT) for path in found))
+    problems += [f"{original} exists: move it away" for original in originals]
     owners = {owner for one in found.values() for owner in one.owners}
     return Measured(
         used={path: found[path].used for path in sorted(found)},
@@ -117,8 +118,7 @@ def _left_behind(found: dict[str, _Folder]) -> Iterator[str]:
         if os.stat(parent).st_uid == os.stat(path).st_uid != 0:
             beside = (f"{parent}/{name}" for name in os.listdir(parent) if name[0] != ".")
             for other in sorted(beside):
-                ours = other.startswith(f"{path}.holdfast-")  # as `unprotect` leaves them
-                if not ours and not any(mounts.within(one, other) for one in found):
+                if not any(mounts.within(one, other) for one in found):
                     yield f"{other} is not moved: if it is data, add --data {parent}"
 
 

@@ -13,6 +13,9 @@ the folders the names that fit the record:
 | written | PATH.before-holdfast, or removed | | the volume |
 | renamed to returned-NODE | | PATH.holdfast-returning becomes PATH | that copy, on NODE alone |
 
+Every name with a suffix lies where only root can reach it, on the same file system as PATH: see
+`holdfast.local.aside`.
+
 The working directory is the volume's file system, so that it cannot be unmounted unnoticed.
 """
 
@@ -27,16 +30,18 @@ from pathlib import Path
 
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting
-from holdfast.kinds.folders.task import KEPT, RETURNING, Copying, Side, Task, notes
-from holdfast.local import absent, mounts
+from holdfast.kinds.folders.task import Copying, Side, Task, notes
+from holdfast.local import absent, aside, mounts
+from holdfast.local.aside import KEPT, MOVING, RETURNING
 from holdfast.local.files import replace_durably, sync_folder
 
 RECORD, LISTING, FILES = Path("moved"), Path("copied"), "./files"
 ADDING = "./adding"
-MOVING = ".holdfast-moving"
 RETURNED = "returned-"
 """With the name of a node: the record once the data is on that node's disk for good."""
 LOCK_WITHIN = 30.0
+NAMES_LOCK = "names"
+"""Held only while originals are renamed, so a start can wait for it even during a pass."""
 
 
 def side_of(
@@ -55,7 +60,7 @@ def side_of(
     if kept:
         raise Problem(
             f"{task.store} does not have the data, and {kept[0]} may be outdated: restore the "
-            f"volume, or accept that folder by taking `{KEPT}` off its name"
+            "volume, or accept that folder by moving it back to its old path"
         )
     return "local"
 
@@ -68,7 +73,7 @@ def side(task: Task, node: str) -> Side:
         raise Problem(f"nothing is mounted at {task.store}: let its `filesystem` start before")
     sync_folder(Path())  # act only on a record that survives a loss of power
     record = RECORD.read_text("utf-8", "replace").strip() if absent.exists(RECORD) else None
-    kept = [path + KEPT for path in task.paths if os.path.lexists(path + KEPT)]
+    kept = [original for path in task.paths if (original := aside.find(path, KEPT))]
     returns = absent.glob(Path(), f"{RETURNED}*")
     returned_to = returns[0].name.removeprefix(RETURNED) if returns else ""
     return side_of(task, node, record, kept, returned_to)
@@ -86,34 +91,41 @@ def waiting(task: Task) -> list[str]:
 def settle(task: Task, node: str) -> Side:
     """Name the originals as the table above says. Raises Problem, OSError."""
     found = side(task, node)
-    for path in task.paths:
-        if os.path.isdir(path + MOVING):
-            moved = found == "volume" and path not in waiting(task)
-            if not moved and os.path.isdir(path) and os.listdir(path):
-                _rename(path, f"{path}.holdfast-stray-{time.time_ns()}")  # made by others meanwhile
-            _rename(path + MOVING, path + KEPT if moved else path)
-            if moved and mounts.within(path, "/etc"):
-                # A package's scripts need its configuration on a standby, too.
-                with contextlib.suppress(Problem):
-                    copying.rsync([], path + KEPT, path, None)
-    if found == "local" and not task.moving_from:
-        for path in map(mounts.resolve, task.paths):
-            if os.path.isdir(copy := f"{path}{RETURNING}/{FILES}{path}"):
-                set_aside(path, f"{path}.holdfast-stray")
-                _rename(copy, path)
-            shutil.rmtree(path + RETURNING, ignore_errors=True)
+    with locked(task, NAMES_LOCK):
+        for path in task.paths:
+            if original := aside.find(path, MOVING):
+                if found == "volume" and path not in waiting(task):
+                    _keep(original, path)
+                else:
+                    _put_in_place(original, path)
+        if found == "local" and not task.moving_from:
+            for path in map(mounts.resolve, task.paths):
+                if returned := aside.find(path, RETURNING):
+                    if absent.exists(Path(copy := f"{returned}/{FILES}{path}")):
+                        _put_in_place(copy, path)
+                    shutil.rmtree(returned, ignore_errors=True)
     return found
 
 
-def set_aside(folder: str, name: str) -> None:
-    """Rename a folder to `name` with the time, or remove it if it is empty. Raises OSError."""
+def _keep(original: str, path: str) -> None:
+    kept = aside.put(original, path, KEPT)
+    if mounts.within(path, "/etc"):
+        # A package's scripts need its configuration on a standby, too.
+        with contextlib.suppress(Problem):
+            copying.rsync([], kept, path, None)
+
+
+def _put_in_place(folder: str, path: str) -> None:
+    set_aside(path, path, ".holdfast-stray")  # made by others meanwhile
+    aside.rename(folder, path)
+
+
+def set_aside(folder: str, path: str, suffix: str) -> None:
+    """Keep a folder as `path` with the suffix and the time, unless it is empty. Raises OSError."""
     if os.path.isdir(folder) and not os.path.islink(folder) and not os.listdir(folder):
         os.rmdir(folder)
     elif os.path.lexists(folder):
-        name += time.strftime("-%Y%m%d-%H%M%S")
-        while os.path.lexists(name):
-            name += "-1"
-        _rename(folder, name)
+        aside.put(folder, path, suffix + aside.timestamp())
 
 
 def record_return(node: str) -> None:
@@ -124,11 +136,11 @@ def record_return(node: str) -> None:
 
 
 @contextlib.contextmanager
-def locked(task: Task) -> Iterator[None]:
+def locked(task: Task, name: str = "lock") -> Iterator[None]:
     """One pass or move at a time. Raises Problem."""
     notes(task).mkdir(parents=True, exist_ok=True)
     deadline = time.monotonic() + LOCK_WITHIN
-    with (notes(task) / "lock").open("w") as lock:
+    with (notes(task) / name).open("w") as lock:
         os.set_inheritable(lock.fileno(), True)
         while True:
             with contextlib.suppress(BlockingIOError):
@@ -156,6 +168,8 @@ class Move:
     task: Task
     deadline: float
     copied: copying.Scan = field(default_factory=copying.Scan)
+    taken: dict[str, str] = field(default_factory=dict)
+    """Where each original lies after `take_originals_away`, by its path."""
 
 
 def _check_copyable(task: Task) -> None:
@@ -167,13 +181,13 @@ def _check_copyable(task: Task) -> None:
     for path in task.paths:
         if why := inspecting.unmovable(path):
             raise Problem(why)
-        if os.path.lexists(path + MOVING):
+        if aside.find(path, MOVING):
             raise Problem(f"{path} is being moved: wait until its group runs")
 
 
-def check_unused(move: Move, suffix: str = "") -> None:
+def check_unused(move: Move) -> None:
     """Raises Problem if another process could write to the originals."""
-    if found := inspecting.writers([path + suffix for path in move.task.paths]):
+    if found := inspecting.writers(move.task.paths):
         raise Problem(found[0])
 
 
@@ -185,13 +199,14 @@ def _last_pass(move: Move) -> None:
 def take_originals_away(move: Move) -> None:
     """Rename the originals, so that nobody opens them any more."""
     for path in move.task.paths:
-        _rename(path, path + MOVING)
+        move.taken[path] = aside.put(path, path, MOVING)
 
 
 def check_unchanged(move: Move) -> None:
     """Nobody can open the originals by their paths any more, so this finds every late write."""
-    check_unused(move, MOVING)
-    if copying.scan(move.task.paths, set(), MOVING).signatures != move.copied.signatures:
+    if found := inspecting.writers(list(move.taken.values()), through_parents=False):
+        raise Problem(found[0])
+    if copying.scan(move.task.paths, set(), move.taken).signatures != move.copied.signatures:
         raise Problem("another program wrote to the data during the last pass: stop it first")
 
 
@@ -203,24 +218,20 @@ def _copy_back(move: Move) -> None:
     """The service may have written to the volume. What that replaces in the original is saved."""
     LISTING.unlink(missing_ok=True)
     for path in move.task.paths:
-        saved = f"--backup-dir={path}.holdfast-replaced-{time.time_ns()}"
+        original = aside.make_folder(path, KEPT)
+        saved = f"--backup-dir={original.removesuffix(KEPT)}.holdfast-replaced-{time.time_ns()}"
         options = ["--checksum", "--delete", "--backup", saved]
-        copying.rsync(options, FILES + path, path + KEPT, move.deadline)
-        copying.sync(path + KEPT)
+        copying.rsync(options, FILES + path, original, move.deadline)
+        copying.sync(original)
 
 
 def _take_kept_away(move: Move) -> None:
     for path in move.task.paths:
-        _rename(path + KEPT, path + MOVING)
+        aside.put(aside.find(path, KEPT), path, MOVING)
 
 
 def _remove_record(move: Move) -> None:
     RECORD.unlink()
-
-
-def _rename(old: str, new: str) -> None:
-    os.rename(old, new)
-    sync_folder(Path(new).parent)
 
 
 STEPS: dict[Side, tuple[Callable[[Move], None], ...]] = {

@@ -1,7 +1,7 @@
 """Returns the folders from the volume to this node's disk for good, for `holdfast unprotect`.
 
 The passes read through the folders' own mounts, so the files arrive with this node's ids. The copy
-lies beside its folder until the record says that it is the data: see `moving.py`.
+lies aside until the record says that it is the data: see `moving.py`.
 """
 
 import contextlib
@@ -18,8 +18,9 @@ from holdfast.kinds.filesystem import notes as filesystem_notes
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting, moving, points
-from holdfast.kinds.folders.task import KEPT, RETURNING, Copying, Returnable, Task, notes
-from holdfast.local import disk_reserve, mounts
+from holdfast.kinds.folders.task import Copying, Returnable, Task, notes
+from holdfast.local import aside, disk_reserve, mounts
+from holdfast.local.aside import KEPT, RETURNING
 from holdfast.parsing.sizes import spelled
 
 CHANGING_WITHIN = 120.0
@@ -39,7 +40,8 @@ def measure(task: Task) -> Returnable:
             changing += _size(about) if about.st_ctime > recent else 0
             files += 1
         disk = os.stat(os.path.dirname(path)).st_dev
-        copied = sum(_size(about) for _, about in copying.walk(path + RETURNING))
+        begun = aside.find(path, RETURNING)
+        copied = sum(_size(about) for _, about in copying.walk(begun)) if begun else 0
         missing[disk] += max(0, used[path] - copied)
         disks.setdefault(disk, []).append(path)
     problems = [why for path in used if (why := _obstacle(path, ours=1))]
@@ -93,9 +95,10 @@ def last_pass(
     if copying.scan(stored, set()).signatures != before:
         raise Problem("another program wrote to the data during the last pass: stop it first")
     for path in _paths(task):
-        moving.set_aside(path, f"{path}.holdfast-replaced")
+        moving.set_aside(path, path, ".holdfast-replaced")
     for path in task.paths:  # a later move needs this name for its own original
-        moving.set_aside(path + KEPT, f"{path}.holdfast-original")
+        if original := aside.find(path, KEPT):
+            moving.set_aside(original, path, ".holdfast-original")
     moving.record_return(node)
 
 
@@ -128,12 +131,11 @@ def _copy(
     task: Task, *, deadline: float | None = None, report: Callable[[Copying], None] | None = None
 ) -> None:
     for path in _paths(task):
-        beside = Path(path + RETURNING)
-        beside.mkdir(mode=0o700, exist_ok=True)
-        if (about := beside.lstat()).st_uid or not stat.S_ISDIR(about.st_mode):
-            raise Problem(f"{beside} was not made by Holdfast: move it away")
-        target = str(beside / moving.FILES)
-        copying.copy([path], target, beside / moving.LISTING, deadline=deadline, report=report)
+        folder = Path(aside.make_folder(path, RETURNING))
+        if (about := folder.lstat()).st_uid or not stat.S_ISDIR(about.st_mode):
+            raise Problem(f"{folder} was not made by Holdfast: move it away")
+        target = str(folder / moving.FILES)
+        copying.copy([path], target, folder / moving.LISTING, deadline=deadline, report=report)
 
 
 def _obstacle(path: str, *, ours: int) -> str:

@@ -16,10 +16,6 @@ from holdfast.local.files import replace_atomically
 
 TASK = "HOLDFAST_FOLDERS"
 NOTES = Path("/run/holdfast/folders")
-KEPT = ".before-holdfast"
-"""The suffix of an original folder once the volume has its data."""
-RETURNING = ".holdfast-returning"
-"""The suffix of the copy that `holdfast unprotect` makes beside a folder."""
 LAST_ID = 2**32 - 2
 Side = Literal["local", "volume"]
 

@@ -8,7 +8,6 @@ from holdfast.console.protect.guest.disks import disks_of
 from holdfast.console.protect.guest.plan import Guest
 from holdfast.console.protect.guest.switching import Switch, host_path
 from holdfast.errors import HoldfastError
-from holdfast.kinds.folders.task import KEPT
 from holdfast.kinds.vm import definition, qemu
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import NotRunning, virsh
@@ -59,7 +58,7 @@ async def inspect(switch: Switch, *, as_stored: bool) -> Guest:
         disks=disks,
         sizes=sizes,
         layers=layers,
-        storage=await asyncio.to_thread(storage_of, [*files, *(one + KEPT for one in files)]),
+        storage=await asyncio.to_thread(storage_of, files),
         saved=[one for one in ("snapshot", "checkpoint") if await _listed(switch, one)],
         copying={target: one.destination.path for target, one in switch.marks().items()},
         selinux=info.get("Security model") == "selinux"

@@ -16,7 +16,6 @@ from holdfast.config.volumes import MAX_SIZE, SECTOR, ReplicatedVolume, VolumeMe
 from holdfast.console.protect import data_plan, preflight
 from holdfast.console.protect.draft import Draft
 from holdfast.console.protect.guest.disks import Destination, Disk, disks_of
-from holdfast.kinds.folders.task import KEPT
 from holdfast.kinds.vm import firmware_state
 from holdfast.kinds.vm.apparmor import SOCKETS
 from holdfast.kinds.vm.section import STATE_VOLUME_SIZE, VmResource
@@ -44,7 +43,7 @@ class Guest:
     layers: Mapping[str, Sequence[str]]
     """Of a disk on the host: its file or device, and then its backing files."""
     storage: Mapping[str, str]
-    """What each of these lies on, and each original that is kept beside one."""
+    """What each of these lies on."""
     persistent: bool = True
     autostart: bool = False
     saved: Sequence[str] = ()
@@ -207,8 +206,6 @@ def _of_disk(plan: Plan, cluster: ClusterFile, disk: Disk) -> str:
         return "libvirt encrypts it, and its copies would not be encrypted: put it on a share"
     if guest.sizes[target] > MAX_SIZE:
         return f"a replicated volume has at most {spelled(MAX_SIZE)}: put it on a share"
-    if path + KEPT in guest.storage:
-        return f"{path}{KEPT} exists, and the original would get that name: move it away"
     return ""
 
 

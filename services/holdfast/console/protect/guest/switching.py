@@ -23,9 +23,9 @@ from holdfast.console.protect.changing import AGAIN
 from holdfast.console.protect.guest.disks import Destination, Disk, Side, disks_of, redirected
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.folders.task import KEPT
 from holdfast.kinds.vm import definition, qemu
 from holdfast.kinds.vm.virsh import Domain, virsh
+from holdfast.local import aside
 from holdfast.local.boot import boot_id
 from holdfast.local.files import replace_durably, sync_folder
 from holdfast.structs import replace
@@ -45,7 +45,7 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
 
     destination: Destination
     original: str
-    """The file that is renamed after the switch; empty for a device or a volume."""
+    """The file that is set aside after the switch; empty for a device or a volume."""
     switching_since: str = ""
     """Wall time, for people. Empty: the switch has not begun."""
     run: str = ""
@@ -236,11 +236,10 @@ class Switch:
         self._store(target, Mark(destination=destination, original=original))
 
     def _retire(self, target: str, original: str) -> None:
-        """Renamed, so that no older definition starts on outdated data."""
+        """Set the image aside, so that no older definition starts on outdated data."""
         sync_folder(DEFINITIONS)
-        if os.path.exists(original) and not os.path.lexists(original + KEPT):
-            os.rename(original, original + KEPT)
-            sync_folder(Path(original).parent)
+        if os.path.exists(original):
+            aside.put(original, original, aside.KEPT)
         self._forget(target)
 
     def _store(self, target: str, mark: Mark) -> None:
