@@ -40,7 +40,7 @@ async def make_excerpt(state: Path, secrets: Path, cluster_file: bytes, size: in
     if ended.ok:
         return ended.output
     cure = "copy the logs by hand, and read them before you send them"
-    raise HoldfastError(f"they were not collected: {ended.reason}", place=str(state), cure=cure)
+    raise HoldfastError(f"they were not collected: {ended.diagnosis}", place=str(state), cure=cure)
 
 
 def learn_local_secrets(redactor: Redactor, secrets: Path) -> None:

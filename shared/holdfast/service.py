@@ -35,7 +35,7 @@ from holdfast.events.system import (
     ServiceStopped,
     SpoolSetAside,
 )
-from holdfast.local import ticks
+from holdfast.local import program_logs, ticks
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.boot import boot_id
 from holdfast.local.heartbeat import ADDRESS, Heartbeat
@@ -222,6 +222,7 @@ def run(
     log_to_stderr(settings)
     try:
         with StateFolder(settings.state / service) as folder:
+            program_logs.keep_in(folder.path)
             if rescued and (mark := standalone.mark_of(settings)):
                 with asyncio.Runner(loop_factory=Loop) as runner:
                     sys.exit(runner.run(standalone.serve(settings, mark, rescued)))

@@ -200,14 +200,15 @@ async def test_the_next_device_is_tried(tmp_path: Path) -> None:
     assert result.outcome == "off"
 
 
-async def test_secrets_come_from_a_file_and_never_show(tmp_path: Path) -> None:
-    switch = Switch(tmp_path, off="echo wrong login >&2; exit 1")
+async def test_secrets_come_from_a_file_and_never_show(tmp_path: Path, logged) -> None:
+    switch = Switch(tmp_path, off="echo wrong login hunter2 >&2; exit 1")
     secret = tmp_path / "secret"
     secret.write_text("# the switch's login\npassword=hunter2\n")
     result = await fence("alpha", "b", node(switch.device(secret_file=str(secret))), "off")
     assert "password=hunter2" in switch.told()
     assert "hunter2" not in repr(result)
-    assert "wrong login" in result.detail
+    assert "see `holdfast logs alpha fence`" in result.detail
+    await logged("alpha.fence", "wrong login hunter2")
 
 
 @pytest.mark.parametrize("content", ["", "not xml", "<a>"])

@@ -61,7 +61,7 @@ def test_what_an_agent_starts_holds_nobody_up_and_its_last_reason_is_told(tmp_pa
     assert acted(tmp_path, "start", 0)[0] == 0
     code, said = acted(tmp_path, "start", 1)
     subprocess.run(["sh", "-c", "kill $(cat agent.pids)"], cwd=tmp_path)
-    assert (code, said) == (1, "the disk is full (the agent's exit code is 1)")
+    assert (code, said) == (1, "ocf-exit-reason:the disk is full (the agent's exit code is 1)")
 
 
 @pytest.mark.slow

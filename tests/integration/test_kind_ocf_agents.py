@@ -22,6 +22,7 @@ from holdfast.monitor.shell.probes import resource_probes
 from holdfast.wire import WatchedResource
 
 PATIENCE = 60
+PASSED = "exit 0: {} (the agent's exit code is 0)"
 
 
 @pytest.fixture
@@ -45,7 +46,7 @@ def agent(tmp_path, monkeypatch):
 async def called(config, action="probe"):
     commands = config.commands()
     environment = of_resource("web", "it", 1, "alpha") | commands.environment
-    return (await probe.ask(getattr(commands, action), environment, PATIENCE))[2]
+    return (await probe.ask(getattr(commands, action), environment, PATIENCE, config.published))[2]
 
 
 async def monitored(config):
@@ -61,17 +62,18 @@ async def monitored(config):
 
 async def test_an_agent_is_told_its_time_its_interval_and_its_depth(agent):
     config = agent(
-        "echo $OCF_RESKEY_CRM_meta_timeout $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL",
+        "echo ocf-exit-reason:$OCF_RESKEY_CRM_meta_timeout $OCF_RESKEY_CRM_meta_interval "
+        "$OCF_CHECK_LEVEL",
         start_timeout=300,
         stop_timeout=90,
         deadline=45,
         interval=30,
         depth=10,
     )
-    assert await called(config, "start") == "exit 0: 300000 0 0"
-    assert await called(config, "stop") == "exit 0: 90000 0 0"
-    assert await called(config) == "exit 0: 45000 0 10"
-    assert (await monitored(config)).reason == "exit 0: 45000 30000 10"
+    assert await called(config, "start") == PASSED.format("300000 0 0")
+    assert await called(config, "stop") == PASSED.format("90000 0 0")
+    assert await called(config) == PASSED.format("45000 0 10")
+    assert (await monitored(config)).reason == PASSED.format("45000 30000 10")
 
 
 async def test_a_monitor_that_hangs_and_ignores_sigterm_is_unknown(agent):
@@ -125,9 +127,9 @@ async def test_an_agent_finds_the_commands_of_pacemaker(agent):
         said="$(attrd_updater --query -n ports -N $(crm_node -n)) $(crm_attribute -p -G -q)"
         said="$said $(crm_resource -Q -r it -z -g cpu)"
         crm_attribute -l reboot -n ports -D
-        attrd_updater -Q -n ports || echo "$said $?"
+        attrd_updater -Q -n ports || echo "ocf-exit-reason:$said $?"
     """)
-    assert await called(config) == 'exit 0: name="ports" host="alpha" value="a b" -5 2 105'
+    assert await called(config) == PASSED.format('name="ports" host="alpha" value="a b" -5 2 105')
 
 
 @pytest.mark.parametrize(

@@ -173,7 +173,7 @@ async def test_a_killed_workload_is_restarted_here_then_escalated(alpha: Host) -
 
 
 @pytest.mark.slow
-async def test_a_start_that_dies_fails_with_its_last_words(
+async def test_a_start_that_dies_fails_and_names_its_log(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
     groups = f"""
@@ -187,7 +187,8 @@ checks = [{{ kind = "tcp", host = "127.0.0.1", port = {free_ports(1)[0]} }}]
 """
     async with host(await make_bus([nats_server]), nats_server, tmp_path, groups) as made:
         reply = await made.done("start", 1, "a")
-        assert "exited with 3: no licence found" in reply.error
+        assert "exited with 3; see `holdfast logs web server`" in reply.error
+        assert "licence" not in reply.error
         assert reply.event == (await made.event(ResourceFailed)).id
         assert (await made.group("failed")).reason == reply.error
 

@@ -48,7 +48,7 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
             alpha, beta = json.loads(said)
             assert alpha["unable"] == ""
             assert "something else answers at 127.0.0.1" in alpha["obstacles"][0]
-            assert "not installed" in beta["unable"]
+            assert "exit 127; see `holdfast logs later app`" in beta["unable"]
             assert alpha["versions"]["app"].startswith("coreutils ")
 
             code, said = await run(cluster.holdfast("try", "later", "--on", "alpha"), timeout=60)
@@ -71,7 +71,7 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
             status = await cluster.status_where(lambda _: True, "a leader")
             later = next(group for group in status.groups if group.group == "later")
             assert (later.owner, later.stopped_by_operator) == (None, True)
-            assert "not installed" in later.unready["beta"]
+            assert "exit 127; see `holdfast logs later app`" in later.unready["beta"]
             told = await cluster.seen_where(
                 lambda seen: seen.data.get("probe") == "readiness",
                 what="readiness",

@@ -64,7 +64,10 @@ def standings_told(record: Recorder, signal: Envelope, held: Envelope) -> None:
         "beta",
         "recovery",
         RoleCommandFailed(
-            group="ledger", node="beta", role="inactive", reason="exit 1: no route to the balancer"
+            group="ledger",
+            node="beta",
+            role="inactive",
+            reason="exit 1; see `holdfast logs ledger on_role_change`",
         ),
     )
     record.wait(3600)

@@ -28,6 +28,7 @@ _COMMANDS = {
     "events": ("events:events", "Show past events, or follow new ones."),
     "incidents": ("incidents:incidents", "List incidents, newest first."),
     "why": ("incidents:explain_incident", "Explain what caused an incident."),
+    "logs": ("logs:logs", "Show what a group's programs and checks have printed."),
     "ack": ("notify:ack", "Pause the reminders of an incident for a while."),
     "switchover": ("group:switchover", "Stop a group cleanly and start it on another node."),
     "stop": ("group:stop", "Stop a group and keep it stopped."),

@@ -158,7 +158,10 @@ def _logs(state: Path, room: int, missing: list[str]) -> dict[str, str]:
 
 def _journal() -> bytes:
     units = ("--unit=holdfast-bus", "--unit=holdfast@*")
-    argv = ("journalctl", "--quiet", "--output=short-iso-precise", f"--lines={LOG_LINES}", *units)
+    # Checks and agents run in these units too, and what they send to syslog is a user's output.
+    own = ("_TRANSPORT=stdout", "+", "_PID=1")
+    options = ("--quiet", "--output=short-iso-precise", f"--lines={LOG_LINES}")
+    argv = ("journalctl", *options, *units, *own)
     ended = programs.run_blocking(argv, JOURNAL_WITHIN, merged=False)
     # Whole lines only: the beginning of a secret that is cut would not be recognised.
     return ended.output[: ended.output.rfind(b"\n") + 1]

@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 from msgspec import UNSET
 
+from holdfast import log_reading
 from holdfast.bus import subjects
 from holdfast.bus.requests import Gate
 from holdfast.checks import names
@@ -52,6 +53,7 @@ from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, Order, OrderReply, Pulse, Suspend
 from holdfast.wire.behaviour import Production
 from holdfast.wire.domains import DefineRequest, Offer
+from holdfast.wire.logs import LogsRequest
 from holdfast.wire.message import Message
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
 from holdfast.workloads.deadman import DeadMan
@@ -208,11 +210,13 @@ class Recovery:
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
         requests = Order | Suspend | RehearsalTurn | Production | Question
         await self._rt.bus.serve(self._subject, requests, self._on_request)
-        asked = RehearseRequest | FollowRequest | Offer | DefineRequest
+        asked = RehearseRequest | FollowRequest | Offer | DefineRequest | LogsRequest
         admin = subjects.recovery_admin(self._rt.place)
         await self._rt.bus.serve(admin, asked, self._on_operator, Gate(self._rt))
 
     async def _on_operator(self, request: Any) -> Message:
+        if isinstance(request, LogsRequest):
+            return await log_reading.answer(self._rt.home.state, log_reading.NODE_FOLDERS, request)
         if isinstance(request, Offer | DefineRequest):
             return await self._domains.serve(request)
         return await self._rehearsals.serve(request)

@@ -43,7 +43,7 @@ async def run(
     """
     prepare_within = min(prepare_within, check.deadline)
     if isinstance(check, databases.DatabaseCheck):
-        return await databases.run(check, prepare_within)
+        return await databases.run(check, prepare_within, setting.log if setting else None)
     match check:
         case HandshakeCheck():
             return await handshake.run(check, prepare_within)
@@ -53,4 +53,4 @@ async def run(
             return await http.run(check, prepare_within)
         case CommandCheck():
             setting = setting or Setting(clean_environment())
-            return command.judged(await command.run(check, setting.environment, setting.wrapper))
+            return command.judged(check, await command.run(check, setting))

@@ -3,11 +3,14 @@
 A bare TCP connection is accepted by the kernel for a server that hangs, and MySQL blocks a host
 that makes too many of them. These checks end their connections as a client does. Those of
 PostgreSQL and MySQL send no password, so they use TLS where offered, but verify no certificate.
+
+A result gives the code of the server's error. The server's own words go only to the log.
 """
 
 import asyncio
 import contextlib
 import functools
+import re
 import struct
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_address
@@ -19,6 +22,7 @@ from holdfast.checks.result import CheckResult, despite, inconclusive, unconnect
 from holdfast.checks.tcp import connect
 from holdfast.http_client import unverified
 from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck
+from holdfast.local.program_logs import ProgramLog
 from holdfast.parsing.text import printable
 from holdfast.structs import replace
 
@@ -39,6 +43,8 @@ class Connection:
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
+        self.error = b""
+        """The message of the error with which the server has answered."""
 
     async def read(self, size: int) -> bytes:
         """Exactly so many bytes. Raises OtherProtocol if the size cannot be right."""
@@ -47,7 +53,9 @@ class Connection:
         return await self.reader.readexactly(size)
 
 
-async def run(check: DatabaseCheck, prepare_within: float) -> CheckResult:
+async def run(
+    check: DatabaseCheck, prepare_within: float, log: ProgramLog | None = None
+) -> CheckResult:
     """Ask the server whether it takes requests."""
     addresses, doubts = await resolve(check.host, prepare_within)
     if not addresses:
@@ -60,11 +68,14 @@ async def run(check: DatabaseCheck, prepare_within: float) -> CheckResult:
         case RedisCheck():
             password, unread = await _password(check, prepare_within)
             talk = functools.partial(_redis, check, password=password, unread=unread)
-    return despite(doubts, await _ask(check, addresses, talk))
+    return despite(doubts, await _ask(check, addresses, talk, log))
 
 
 async def _ask(
-    check: DatabaseCheck, addresses: Addresses, talk: Callable[[Connection], Awaitable[CheckResult]]
+    check: DatabaseCheck,
+    addresses: Addresses,
+    talk: Callable[[Connection], Awaitable[CheckResult]],
+    log: ProgramLog | None = None,
 ) -> CheckResult:
     name = _NAMES[type(check)]
     server, started = f"{name} at {check.host}:{check.port}", clock.monotonic()
@@ -74,7 +85,8 @@ async def _ask(
             opened = await connect(addresses, check.port)
             reader, writer = await asyncio.open_connection(sock=opened, limit=MAX_MESSAGE)
             plain = writer.transport
-            result = await talk(Connection(reader, writer))
+            connection = Connection(reader, writer)
+            result = await talk(connection)
         took = clock.monotonic() - started
         writer.close()
         with contextlib.suppress(OSError):  # TimeoutError is one
@@ -91,23 +103,25 @@ async def _ask(
     finally:
         if plain is not None:
             plain.abort()
+    reason = f"{server} {result.reason}"
+    if log is not None:
+        reason += log.keep(f"check of {server}", connection.error)
     if result.unknown:
-        return inconclusive(f"{server} {result.reason}", answered=True)
-    reason = printable(f"{server} {result.reason}")
-    return replace(result, reason=reason, measurements={"answer_seconds": took})
+        return inconclusive(reason, answered=True)
+    return replace(result, reason=printable(reason), measurements={"answer_seconds": took})
 
 
-def _not_ready(message: bytes) -> CheckResult:
-    return CheckResult(ok=False, reason=f"is not ready: {message.decode(errors='replace')}")
+def _not_ready(why: str) -> CheckResult:
+    return CheckResult(ok=False, reason=f"is not ready: {why}")
 
 
-def _busy(message: bytes) -> CheckResult:
-    return replace(_not_ready(message), slow=True, busy=True)
+def _busy(why: str) -> CheckResult:
+    return replace(_not_ready(why), slow=True, busy=True)
 
 
-def _refuses(message: bytes, cure: str = "") -> CheckResult:
+def _refuses(why: str, cure: str = "") -> CheckResult:
     """The server works, and a restart would not change its mind."""
-    reason = f"refuses the check: {message.decode(errors='replace')[:120]}"
+    reason = f"refuses the check: {why}"
     return CheckResult(ok=False, unknown=True, reason=f"{reason}; {cure}" if cure else reason)
 
 
@@ -123,7 +137,8 @@ async def _postgresql(check: PostgresqlCheck, to: Connection) -> CheckResult:
         case b"S":
             await to.writer.start_tls(unverified())
         case b"E":  # the server could not start a process for the connection
-            return _refuses((await to.reader.read(200)).rstrip(b"\0\n"))
+            to.error = await to.reader.read(200)
+            return _refuses("it cannot start a process for the connection")
         case b"N":
             pass
         case _:
@@ -140,16 +155,21 @@ async def _postgresql(check: PostgresqlCheck, to: Connection) -> CheckResult:
             to.writer.write(struct.pack("!ci", b"X", 4))
             return _READY
         if tag == b"E":
-            return _postgresql_error({one[:1]: one[1:] for one in body.split(b"\0")})
+            fields = {one[:1]: one[1:] for one in body.split(b"\0")}
+            to.error = fields.get(b"M", b"")
+            return _postgresql_error(fields.get(b"C", b""), to.error)
     raise OtherProtocol
 
 
-def _postgresql_error(fields: dict[bytes, bytes]) -> CheckResult:
-    code, message = fields.get(b"C"), fields.get(b"M", b"")
+def _postgresql_error(code: bytes, message: bytes) -> CheckResult:
     if code == _CANNOT_CONNECT_NOW:  # a restart would begin the recovery from a crash anew
-        return _not_ready(message) if b"shutting down" in message else _busy(message)
+        stops = b"shutting down" in message
+        return _not_ready("it is shutting down") if stops else _busy("it is starting up")
+    if code == _TOO_MANY_CONNECTIONS:
+        return _refuses("it has too many clients")
+    state = code.decode() if re.fullmatch(rb"[0-9A-Z]{5}", code) else "unknown"
     cure = "give the check a `user` and a `database` that the server admits"
-    return _refuses(message, "" if code == _TOO_MANY_CONNECTIONS else cure)
+    return _refuses(f"SQLSTATE {state}", cure)
 
 
 # --- MySQL and MariaDB: "Connection Phase" of the client/server protocol -------------------------
@@ -158,7 +178,7 @@ _PROTOCOL_41, _SSL, _SECURE_CONNECTION, _PLUGIN_AUTH = 1 << 9, 1 << 11, 1 << 15,
 _OK, _MORE, _SWITCH, _ERROR = b"\x00", b"\x01", b"\xfe", b"\xff"
 _QUIT, _PING = b"\x01", b"\x0e"
 _UTF8 = 45
-_SHUTTING_DOWN, _ACCESS_DENIED = 1053, (1045, 1130, 1698)
+_SHUTTING_DOWN, _TOO_MANY, _ACCESS_DENIED = 1053, 1040, (1045, 1130, 1698)
 
 
 class _Packets:
@@ -185,7 +205,7 @@ async def _mysql(check: MysqlCheck, to: Connection) -> CheckResult:
     packets = _Packets(to)
     greeting = await packets.receive()
     if greeting.startswith(_ERROR):
-        return _mysql_error(check, greeting)
+        return _mysql_error(check, to, greeting)
     if not greeting.startswith(b"\x0a"):
         raise OtherProtocol
     (offered,) = struct.unpack_from("<H", greeting.partition(b"\0")[2], 13)
@@ -204,18 +224,20 @@ async def _mysql(check: MysqlCheck, to: Connection) -> CheckResult:
         reply = await packets.receive()
         packets.command(_QUIT)
     if reply.startswith((_MORE, _SWITCH)):
-        return _refuses(b"it wants a password", _account(check))
-    return _READY if reply.startswith(_OK) else _mysql_error(check, reply)
+        return _refuses("it wants a password", _account(check))
+    return _READY if reply.startswith(_OK) else _mysql_error(check, to, reply)
 
 
-def _mysql_error(check: MysqlCheck, packet: bytes) -> CheckResult:
+def _mysql_error(check: MysqlCheck, to: Connection, packet: bytes) -> CheckResult:
     if not packet.startswith(_ERROR):
         raise OtherProtocol
     code = int.from_bytes(packet[1:3], "little")
-    message = packet[9:] if packet[3:4] == b"#" else packet[3:]
+    to.error = packet[9:] if packet[3:4] == b"#" else packet[3:]
     if code == _SHUTTING_DOWN:
-        return _not_ready(message)
-    return _refuses(message, _account(check) if code in _ACCESS_DENIED else "")
+        return _not_ready("it is shutting down")
+    if code in _ACCESS_DENIED:
+        return _refuses(f"access denied (error {code})", _account(check))
+    return _refuses("it has too many clients" if code == _TOO_MANY else f"error {code}")
 
 
 def _account(check: MysqlCheck) -> str:
@@ -226,6 +248,7 @@ def _account(check: MysqlCheck) -> str:
 
 
 _NOT_LOGGED_IN = (b"-NOAUTH", b"-NOPERM")
+_REDIS_ERRORS = ("CLUSTERDOWN", "DENIED", "MASTERDOWN", "MISCONF", "NOAUTH", "NOPERM", "OOM")
 
 
 async def _redis(check: RedisCheck, to: Connection, password: bytes, unread: str) -> CheckResult:
@@ -233,18 +256,23 @@ async def _redis(check: RedisCheck, to: Connection, password: bytes, unread: str
     line = await _command(to, b"PING")
     if line.startswith(_NOT_LOGGED_IN):
         if not password:
-            return _refuses(b"it wants a password", unread)
+            return _refuses("it wants a password", unread)
         user = [check.user.encode()] if check.user else []
         if await _command(to, b"AUTH", *user, password) != b"+OK":  # the reply may quote it
-            return _refuses(b"the login failed", "correct `password_file` or `user`")
+            return _refuses("the login failed", "correct `password_file` or `user`")
         line = await _command(to, b"PING")
     if line.startswith(b"+PONG"):
         return _READY
-    if line.startswith((b"-LOADING", b"-BUSY")):
-        return _busy(line[1:])
     if not line.startswith(b"-"):
         raise OtherProtocol
-    return _refuses(line[1:])  # as when it cannot save: a restart would lose what is not saved
+    to.error = line[1:]
+    if line.startswith(b"-LOADING"):
+        return _busy("it is loading its data (LOADING)")
+    if line.startswith(b"-BUSY"):
+        return _busy("it is running a script (BUSY)")
+    # As when it cannot save: a restart would lose what is not saved.
+    code = to.error.partition(b" ")[0].decode(errors="replace")
+    return _refuses(f"error {code}" if code in _REDIS_ERRORS else "it replies with an error")
 
 
 async def end_script(check: RedisCheck, within: float) -> None:

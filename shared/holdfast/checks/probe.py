@@ -5,6 +5,7 @@ executed, or says that its program is not installed, proves nothing about a star
 but where nothing was started, nothing runs.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -14,6 +15,7 @@ from holdfast.checks.result import CheckResult, inconclusive
 from holdfast.config.model import CommandCheck, CommandResource, Resource
 from holdfast.kinds import registry
 from holdfast.local import programs
+from holdfast.local.program_logs import ProgramLog
 
 FAILURES = 2
 """How often in a row it must say that the resource is dead; as for a `command` check."""
@@ -56,20 +58,34 @@ def explain(code: int | None) -> str:
 
 
 async def ask(
-    probe: list[str], environment: dict[str, str], deadline: float
+    probe: list[str],
+    environment: dict[str, str],
+    deadline: float,
+    published: Callable[[bytes], str] = lambda _: "",
+    log: ProgramLog | None = None,
 ) -> tuple[Answer, int | None, str]:
     """Run a probe: its answer, its exit code (None: it took too long) and how it ended, in words.
 
-    Cancelling leaves nothing behind.
+    `published` is that of the resource's section. Cancelling leaves nothing behind.
     """
-    result = command.result_of(await programs.run(probe, deadline, environment))
-    return *_read(result), result.reason
+    ended = await programs.run(probe, deadline, environment)
+    answer, code = _read(ended)
+    # A standby is asked all the time, and "stopped" is no failure there.
+    return answer, code, _describe(ended, published, None if answer is Answer.STOPPED else log)
 
 
-def _read(result: CheckResult) -> tuple[Answer, int | None]:
-    measured = result.measurements.get("exit_code")
-    code = None if measured is None or measured < 0 else int(measured)
-    return read(code, result.reason.partition(": ")[2]), code
+def _read(ended: programs.Ended) -> tuple[Answer, int | None]:
+    code = None if ended.code is None or ended.code < 0 else ended.code
+    return read(code, ended.last_line), code
+
+
+def _describe(
+    ended: programs.Ended, published: Callable[[bytes], str], log: ProgramLog | None
+) -> str:
+    """Quote what the probe has published, or else name the log. The log gets the output anyway."""
+    reason = ended.explain(log, "probe")
+    words = "" if ended.code is None else published(ended.errors)
+    return f"{ended.how}: {words}" if words else reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +94,7 @@ class Own:
 
     check: CommandCheck
     setting: Setting
+    published: Callable[[bytes], str] = lambda _: ""
 
     @classmethod
     def of(cls, config: Resource, setting: Setting) -> "Own | None":
@@ -93,14 +110,17 @@ class Own:
         )
         pace = {"HOLDFAST_PROBE_INTERVAL": str(commands.interval)}
         environment = setting.environment | commands.environment | pace
-        return cls(check, Setting(environment, commands.wrapped([])))
+        return cls(check, Setting(environment, commands.wrapped([]), setting.log), config.published)
 
     async def run(self) -> CheckResult:
         """What the probe found. A probe that hung has failed, and is `slow`."""
-        result = await command.run(self.check, self.setting.environment, self.setting.wrapper)
-        if "exit_code" not in result.measurements:
+        ended = await command.execute(self.check, self.setting)
+        if isinstance(ended, CheckResult):
+            return ended
+        result = command.result_of(ended, _describe(ended, self.published, self.setting.log))
+        if ended.code is None:
             return result
-        answer, code = _read(result)
+        answer, code = _read(ended)
         if answer in (Answer.RUNNING, Answer.STOPPED) or code == ERROR:
             return result
         return inconclusive(f"{result.reason}; {explain(code)}")

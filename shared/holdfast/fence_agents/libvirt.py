@@ -190,7 +190,7 @@ async def _ssh(login: Login, script: str) -> str:
     if ended.late:
         raise _failed(login, "the hypervisor does not answer", f"not within {login.timeout:g} s")
     if ended.code is None:
-        raise _failed(login, "ssh cannot be run", ended.reason)
+        raise _failed(login, "ssh cannot be run", ended.diagnosis)
     return ended.text
 
 

@@ -90,7 +90,7 @@ async def run(path: Path, options: Mapping[str, str], timeout: float) -> tuple[i
         raise FenceError(f"no answer within {timeout:g} s", place=path.name, cure=cure)
     if ended.code is None:
         cure = "see whether this host lacks memory or file descriptors"
-        raise FenceError(ended.reason, place=str(path), cure=cure)
+        raise FenceError(ended.how, place=str(path), cure=cure)
     return ended.code, ended.text.strip()
 
 

@@ -92,7 +92,10 @@ class Spawned(msgspec.Struct, frozen=True):
 
 
 class ActionFailed(Exception):
-    """An action did not succeed. Its text is the reason, for people; it stands in the event."""
+    """An action did not succeed. Its text is the reason, for people; it stands in the event.
+
+    So it never quotes a user's program. `Site.output.keep` logs such output, and names the log.
+    """
 
 
 class Unable(ActionFailed):

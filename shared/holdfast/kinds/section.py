@@ -217,6 +217,13 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """The commands that start, stop and probe it, if it is of a kind that consists of them."""
         return None
 
+    def published(self, output: bytes) -> str:
+        """Return the words in the output of one of its `commands` that are meant for publication.
+
+        Events and notifications quote them. All else may hold secrets, and stays in the log.
+        """
+        return ""
+
     def carries_state(self) -> bool:
         """Whether its stop needs `RunAction.handover`, to leave something for the next start."""
         return False

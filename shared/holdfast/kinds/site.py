@@ -8,6 +8,7 @@ from holdfast.bus.bus import Bus
 from holdfast.config.model import ClusterFile
 from holdfast.kinds.base import Host, Spawned
 from holdfast.kinds.section import ResourceSection
+from holdfast.local.program_logs import ProgramLog
 from holdfast.rescue.orders import StorageSocket
 from holdfast.workloads.deadman import DeadMan
 
@@ -34,3 +35,9 @@ class Site(Host):
     """The cluster file in use."""
     secrets: Path | None = None
     """The node's folder of keys and certificates."""
+
+    @property
+    def output(self) -> ProgramLog:
+        """The log for output that the kind captures. A reason names it, and quotes nothing."""
+        group, _, resource = self.log.stem.partition(".")
+        return ProgramLog(group, resource)

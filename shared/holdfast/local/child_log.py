@@ -1,4 +1,4 @@
-"""The log of a program that may outlive its starter: bounded, and asked for a reason."""
+"""The log of a program that may outlive its starter: private and bounded."""
 
 import logging
 import os
@@ -63,11 +63,13 @@ def tail(log: Path, most: int, skipped: int = 0) -> bytes:
         return b""
 
 
-def last_line(log: Path, since: int = 0) -> str:
-    """Its last line, bounded, for a reason; "" if there is none. `since`: what was there before,
-    and is another program's."""
-    lines = (
-        tail(log, 2000, since if since <= size(log) else 0).decode(errors="replace").splitlines()
-    )
+def written_since(log: Path, before: int) -> bytes:
+    """Return the end of what was written since the log had the size `before`."""
+    return tail(log, 2000, before if before <= size(log) else 0)
+
+
+def last_line_of(output: bytes) -> str:
+    """Return the last line that is not blank, printable and bounded; "" if there is none."""
+    lines = output.replace(b"\0", b"").decode(errors="replace").splitlines()
     line = next((line for line in reversed(lines) if line.strip()), "")
     return "".join(c if c.isprintable() else " " for c in line).strip()[:300]

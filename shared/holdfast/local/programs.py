@@ -17,6 +17,7 @@ from typing import Any, BinaryIO, cast
 
 from holdfast import clock
 from holdfast.local import pidfds
+from holdfast.local.program_logs import ProgramLog
 from holdfast.parsing.text import printable
 
 KILL_GRACE = 1.0
@@ -63,16 +64,26 @@ class Ended:
 
     @property
     def last_line(self) -> str:
-        """The last line of `errors` that is not blank, fit for a message."""
+        """The last line of `errors` that is not blank. As `diagnosis`, it may hold secrets."""
         lines = self.errors.replace(b"\0", b"").decode(errors="replace").split("\n")
         line = next((line for line in reversed(lines) if line.strip()), "")
         return printable(_OF_THE_SHELL.sub("", line))
 
     @property
-    def reason(self) -> str:
-        """How the program ended, with its last line."""
+    def diagnosis(self) -> str:
+        """How the program ended, with its last line.
+
+        Use it only for Holdfast's own programs, and for fixed system tools with Holdfast's own
+        arguments. What a user's program prints may hold secrets: use `explain` for that.
+        """
         said = "" if self.code is None else self.last_line
         return printable(f"{self.how}: {said}" if said else self.how)
+
+    def explain(self, log: ProgramLog | None, title: str) -> str:
+        """Say how the program ended, without quoting it. The output of a failure goes to `log`."""
+        if self.ok or log is None:
+            return self.how
+        return self.how + log.keep(f"{title}: {self.how}", self.errors)
 
 
 @contextlib.contextmanager

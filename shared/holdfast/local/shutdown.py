@@ -56,6 +56,6 @@ async def systemctl(*arguments: str, timeout: float = ANSWER_WITHIN) -> str | No
         return None
     ended = await programs.run(["systemctl", *arguments], timeout, merged=False)
     if ended.code in (None, programs.NOT_FOUND):
-        _log.warning("systemd does not answer `systemctl %s`: %s", arguments[0], ended.reason)
+        _log.warning("systemd does not answer `systemctl %s`: %s", arguments[0], ended.diagnosis)
         return None
     return ended.text.strip()

@@ -75,9 +75,11 @@ class Cluster(RunningCluster):
 
         def journalled() -> bool:
             files = self.local.run_dir.glob("*/failover_decider/inputs/*.inputs")
-            return any(b"cannot use NewS3cr3t" in plain(one.read_bytes()) for one in files)
+            logs = self.local.run_dir.glob("*/recovery/output/later.app.log")
+            named = any(b"holdfast logs later app" in plain(one.read_bytes()) for one in files)
+            return named and any(b"cannot use NewS3cr3t" in one.read_bytes() for one in logs)
 
-        await until(journalled, what="the inputs hold what the probe printed")
+        await until(journalled, what="the inputs name the log that holds what the probe printed")
 
     def as_place(self, place: str, *arguments: str) -> list[str]:
         """The command as on a place, which has its own keys and no others."""

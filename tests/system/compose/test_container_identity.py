@@ -252,10 +252,10 @@ async def test_a_service_that_fails_while_the_next_one_starts_is_started_again(e
     await shop.stop(action("stop"))
 
 
-async def test_a_service_that_keeps_failing_fails_the_start_with_its_log(engine, tmp_path):
+async def test_a_service_that_keeps_failing_fails_the_start_and_names_its_log(engine, tmp_path):
     always = f"{UNTIL_CHECKED}; echo no key >&2; exit 5"
     shop = project(engine, tmp_path, "always", always, "touch /data/checked; exit 1")
-    with pytest.raises(ActionFailed, match=r"always-db-1 .* exit code 5: no key"):
+    with pytest.raises(ActionFailed, match=r"always-db-1 .* exit code 5; see `holdfast logs "):
         async with asyncio.timeout(20):
             await shop.start(action("start", timeout=5))
     await shop.stop(action("stop"))

@@ -243,7 +243,9 @@ async def test_what_this_node_lacks_is_told_with_the_cure(
     assert await missing(config) == ""
 
 
-async def test_a_port_that_is_taken_and_a_program_that_ends_are_told(engine: OwnEngine) -> None:
+async def test_a_port_that_is_taken_and_a_program_that_ends_are_told(
+    engine: OwnEngine, logged
+) -> None:
     first = shell(engine, ports=["8080:80"])
     await first.start(action("start"))
     second = shell(engine, name="second", ports=["8080:80"])
@@ -254,9 +256,10 @@ async def test_a_port_that_is_taken_and_a_program_that_ends_are_told(engine: Own
     with pytest.raises(ActionFailed, match="no program serve"):
         await shell(engine, command=["serve"]).start(action("start"))
     ends = ["sh", "-c", "echo no space left >&2; exit 3"]
-    with pytest.raises(ActionFailed, match="exit code 3: no space left"):
+    with pytest.raises(ActionFailed, match=r"exit code 3; see `holdfast logs \S+ \S+`$"):
         # Without a check it counts as started if the engine has not seen its end yet.
         await shell(engine, command=ends, health=["test", "-e", "/nowhere"]).start(action("start"))
+    await logged(f"{action('start').group}.{action('start').resource}", "no space left")
 
 
 async def test_a_project_starts_in_its_order_and_stops_as_a_whole(engine: OwnEngine) -> None:

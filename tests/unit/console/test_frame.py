@@ -31,9 +31,9 @@ TREE = dict(commands.tree())
 READ = names("""
     agents, audit heads, audit replay, audit verify, backup, completion, config check, config diff,
     config history, config plan, config show, doctor, events, health, health explain, incidents,
-    keys list, maintenance list, manual, notify list, notify test, operator list, rehearse, report,
-    status, try, volume export, volume list, volume snapshot list, volume status, web, web user,
-    whatif, why
+    keys list, logs, maintenance list, manual, notify list, notify test, operator list, rehearse,
+    report, status, try, volume export, volume list, volume snapshot list, volume status, web,
+    web user, whatif, why
 """)
 CHANGE_THIS_MACHINE = names("""
     bus-config, demo, down, host kill, host start, init, join, restore, up, volume attach,

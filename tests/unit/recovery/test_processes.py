@@ -17,7 +17,7 @@ from holdfast.config.model import ProcessResource
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.process.kind import ProcessKind
 from holdfast.local import proctable
-from holdfast.local.child_log import MAX_BYTES, last_line
+from holdfast.local.child_log import MAX_BYTES
 from holdfast.local.environment import clean_environment
 from holdfast.recovery.core.messages import RunAction, Spawned
 from holdfast.recovery.core.state import ResourceState
@@ -313,6 +313,6 @@ async def test_the_log_is_bounded_at_the_next_start(tmp_path: Path) -> None:
         log=log,
     )
     await asyncio.wait_for(child.ended.wait(), 10.0)
-    assert last_line(log) == "last words"
+    assert log.read_text().split()[-2:] == ["last", "words"]
     assert (tmp_path / "web.server.log.1").stat().st_size > MAX_BYTES
     assert child.how() == "it exited with 0"

@@ -178,14 +178,13 @@ async def as_resource(script, **keys):
 
 async def test_a_command_gets_the_environment_of_its_resource_and_not_ours(monkeypatch):
     monkeypatch.setenv("http_proxy", "ours")
-    said = 'echo "$WHERE $HOLDFAST_RESOURCE [$http_proxy]"'
-    result = await as_resource(said, environment={"WHERE": "{node}/{group}/{epoch}"})
-    assert result.reason == "exit 0: alpha/web/7 it []"
+    script = 'test "$WHERE $HOLDFAST_RESOURCE [$http_proxy]" = "alpha/web/7 it []"'
+    assert (await as_resource(script, environment={"WHERE": "{node}/{group}/{epoch}"})).ok
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 async def test_a_command_runs_as_the_user_of_its_resource():
-    assert (await as_resource("id -un", user="nobody")).reason == "exit 0: nobody"
+    assert (await as_resource("test $(id -un) = nobody", user="nobody")).ok
     assert (await as_resource("exit 1", user="nobody")).health is FAILED
 
 

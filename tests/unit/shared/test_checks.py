@@ -168,17 +168,17 @@ async def test_exit_zero_is_ok() -> None:
     assert result.measurements["exit_code"] == 0
 
 
-async def test_the_last_line_said_is_the_reason() -> None:
+async def test_the_reason_is_the_exit_code_without_the_output() -> None:
     said = "print('x' * 10**6, flush=True); print('no quorum\\x1b', file=sys.stderr)"
     result = await run_command(python(f"import sys; {said}; exit(3)"))
     assert not result.ok
-    assert result.reason == "exit 3: no quorum"
+    assert result.reason == "exit 3"
     assert result.measurements["exit_code"] == 3
 
 
 async def test_arguments_are_not_interpreted() -> None:
-    result = await run_command(python("import sys; print(sys.argv[1:]); exit(1)", "$HOME", "; x"))
-    assert result.reason == "exit 1: ['$HOME', '; x']"
+    script = "import sys; exit(sys.argv[1:] != ['$' + 'HOME', '; x'])"
+    assert (await run_command(python(script, "$HOME", "; x"))).ok
 
 
 async def test_a_program_that_is_not_there() -> None:

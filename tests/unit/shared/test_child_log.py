@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from holdfast.local.child_log import MAX_BYTES, Bounded, last_line, open_log
+from holdfast.local.child_log import MAX_BYTES, Bounded, open_log
 
 PROGRAM = """
 import logging, sys
@@ -26,7 +26,7 @@ def test_it_stays_bounded_while_the_program_runs(tmp_path: Path) -> None:
     sizes = {one.name: one.stat().st_size for one in tmp_path.iterdir()}
     assert sizes.keys() == {"data_path.log", "data_path.log.1"}
     assert all(0 < size < MAX_BYTES + 4096 for size in sizes.values())
-    assert last_line(log).endswith("the last line")
+    assert log.read_text().endswith("the last line\n")
     assert "said" in log.read_text(), "all of its standard error goes on there"
 
 

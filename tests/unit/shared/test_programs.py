@@ -23,7 +23,7 @@ both = pytest.mark.parametrize("run", [on_a_loop, programs.run_blocking])
 def test_output_and_errors_are_kept_apart_or_merged(run):
     script = ["sh", "-c", "echo one; echo two >&2; exit 3"]
     apart, merged = run(script, LONG, merged=False), run(script, LONG)
-    assert (apart.code, apart.output, apart.reason) == (3, b"one\n", "exit 3: two")
+    assert (apart.code, apart.output, apart.diagnosis) == (3, b"one\n", "exit 3: two")
     assert merged.output == b"one\ntwo\n"
 
 
@@ -31,8 +31,8 @@ def test_output_and_errors_are_kept_apart_or_merged(run):
 def test_a_program_that_is_late_or_missing_is_an_outcome_and_no_descriptor_stays(run):
     before = psutil.Process().num_fds()
     late = run(["sleep", "600"], 0.05)
-    assert (late.late, late.code, late.reason) == (True, None, "did not end within 0.05 s; killed")
-    assert run(["no-such-program"], LONG).reason == "exit 127: no-such-program: not found"
+    assert (late.late, late.code, late.how) == (True, None, "did not end within 0.05 s; killed")
+    assert run(["no-such-program"], LONG).diagnosis == "exit 127: no-such-program: not found"
     unstarted = run(["a\0b"], LONG)
     assert (unstarted.late, unstarted.code) == (False, None)
     assert psutil.Process().num_fds() <= before
@@ -70,7 +70,7 @@ def test_a_program_that_outlives_the_kill_is_left_behind_and_not_started_again(r
     monkeypatch.setattr(programs._Program, "watch", frozen_before_its_deadline)
     try:
         assert run(freeze, 0.05).late
-        assert "cannot be killed" in run(freeze, LONG).reason
+        assert "cannot be killed" in run(freeze, LONG).diagnosis
     finally:
         with open(f"{group}/cgroup.procs") as members:
             stuck = [psutil.Process(int(pid)) for pid in members]

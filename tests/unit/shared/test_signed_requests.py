@@ -46,6 +46,7 @@ from holdfast.wire import (
     StatusRequest,
     domains,
     images,
+    logs,
     rehearsals,
     restores,
     views,
@@ -175,7 +176,8 @@ def test_every_request_is_a_listed_question_or_a_change_that_is_tested_and_recor
     def below(kind):
         return {leaf for one in kind.__subclasses__() for leaf in below(one) or {one}}
 
-    assert below(Change) == set(map(type, CHANGES)) == {*get_args(Described), AcknowledgeRequest}
+    recorded = below(Change) - {logs.LogsRequest}  # which is signed only for its reply's sake
+    assert recorded == set(map(type, CHANGES)) == {*get_args(Described), AcknowledgeRequest}
     others = {kind for kind in get_args(AdminRequest) if may_change(SUBJECT, kind)} - below(Change)
     assert others == {FenceRequest, ApplyRequest}
     tags = [kind.__struct_config__.tag for kind in below(Message)]

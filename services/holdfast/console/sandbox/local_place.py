@@ -47,7 +47,7 @@ async def _run_agent(action: str, run_dir: Path, place: str) -> tuple[int, str]:
     agent = [sys.executable, "-m", "holdfast.fence_host"]
     ended = await programs.run(agent, AGENT_TIMEOUT + 5, given=order.encode(), merged=False)
     if ended.code is None:
-        return 1, ended.reason
+        return 1, ended.diagnosis
     return ended.code, ended.errors.decode(errors="replace").strip()
 
 

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from holdfast import clock
+from holdfast import clock, log_reading
 from holdfast.applied import restarts
 from holdfast.applied.cluster_file import one_line
 from holdfast.bus import subjects
@@ -76,6 +76,7 @@ from holdfast.wire.configurations import (
     PlaceReply,
     PlaceRequest,
 )
+from holdfast.wire.logs import LogsReply, LogsRequest
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.replies import StandbysReply
 from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, SurveyRequest
@@ -88,8 +89,9 @@ Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """A thorough preflight by recovery on a node: group, node, boot."""
 MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
+FromPlace = SnapshotReply | LogsReply
 FromNodes = TryReply | SurveyReply | ObservationsReply
-Reply = StatusReply | StandbysReply | Begun | Refused | SnapshotReply | FromNodes | Applying
+Reply = StatusReply | StandbysReply | Begun | Refused | FromPlace | FromNodes | Applying
 
 
 async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
@@ -260,7 +262,7 @@ class Admin:
         self._rt.spawn(offer_turns(self._rt.bus, self._state), "turns for rehearsals")
 
     def _addressed(self, request: AdminRequest) -> bool:
-        if isinstance(request, SnapshotRequest | PlaceRequest):
+        if isinstance(request, SnapshotRequest | PlaceRequest | LogsRequest):
             return request.place == self._rt.place
         return self._state().leading
 
@@ -272,6 +274,9 @@ class Admin:
             case SnapshotRequest():
                 now = clock.monotonic()
                 return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
+            case LogsRequest():
+                folders = log_reading.DECIDER_FOLDERS
+                return await log_reading.answer(self._rt.home.state, folders, request)
             case PlaceRequest():
                 return await self._bundles.answer(request, await answer_place(self._rt, request))
             case StatusRequest(observations_of=str(node)):

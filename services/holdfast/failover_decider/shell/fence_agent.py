@@ -29,13 +29,13 @@ from holdfast.config.model import FenceDevice, Node
 from holdfast.fence_agents import ec2, libvirt, managers, options, program, times
 from holdfast.fence_agents.login import Login
 from holdfast.fence_agents.metadata import FenceError
+from holdfast.local.program_logs import FENCE, ProgramLog
 
 Outcome = Literal["off", "on", "failed"]
 Stands = Callable[[], bool]
 MAX_DETAIL = 1000
-MAX_OUTPUT = 300
-"""Characters of an agent's own output in the event log, the last ones."""
 EC2_POLL = 2.0
+
 _MANAGED = (Confirmation.VCENTER, Confirmation.PROXMOX)
 _OUTCOMES: dict[str, Outcome] = {"on": "on", "off": "off", "saved": "on", "elsewhere": "failed"}
 
@@ -130,18 +130,6 @@ def together(answers: Sequence[Outcome], polls: int) -> Outcome:
     return "off" if len(answers) == polls and set(answers) == {"off"} else "failed"
 
 
-def _short(output: str) -> str:
-    return output.replace("\n", " ")[-MAX_OUTPUT:]
-
-
-def _unclear(code: int, output: str) -> str:
-    """Why an answer to `status` is none."""
-    text = f"status exited with {code}: {_short(output) or 'no word'}"
-    if code != program.EXIT_OFF:
-        return text
-    return f"{text}; errors share that code, so off counts only if it says `Status: OFF`, too"
-
-
 class _Level:
     """Devices that only prove something together. Its methods raise FenceError.
 
@@ -178,8 +166,7 @@ class _Level:
                     return before
             code, output = await self._run_agent(device, "off")
             if code != 0:
-                detail = f"off exited with {code}: {_short(output)}"
-                return FenceResult("failed", device.agent, detail)
+                return self._fail(device, f"off exited with {code}", output)
             if self._must_be_seen_on(device) and "already off" in output.lower():
                 return self._unconfirmed(device)
             if confirmation(device) is Confirmation.VCENTER:
@@ -291,7 +278,10 @@ class _Level:
         code, output = await self._run_agent(device, "status")
         outcome = program.power_status(code, output, after_off=after_off)
         if outcome == "failed":
-            return FenceResult("failed", device.agent, _unclear(code, output))
+            detail = f"status exited with {code}"
+            if code == program.EXIT_OFF:
+                detail += "; errors share that code, so off counts only if it says `Status: OFF`"
+            return self._fail(device, detail, output)
         labels = (label(device, self._node),)
         return FenceResult(outcome, device.agent, f"status says {outcome}", labels)
 
@@ -320,6 +310,12 @@ class _Level:
                     return state
                 await asyncio.sleep(EC2_POLL)
         return ""
+
+    def _fail(self, device: FenceDevice, detail: str, output: str) -> FenceResult:
+        """Keep the agent's output in the log, since a verbose agent prints its password."""
+        title = f"{label(device, self._node)}: {detail}"
+        detail += ProgramLog(self._node, FENCE).keep(title, output.encode())
+        return FenceResult("failed", device.agent, detail)
 
     def _must_be_seen_on(self, device: FenceDevice) -> bool:
         return confirmation(device) is Confirmation.SEEN_ON and not self._config.never_paused

@@ -117,7 +117,7 @@ class Run:
         ended = await programs.run(
             [*PROGRAM, "remove"], REMOVE_WITHIN, clean_environment(), given=given
         )
-        return "" if ended.ok else ended.reason
+        return "" if ended.ok else ended.diagnosis
 
     async def _enlist(self, kind: str, module: rehearsing.Outside) -> Path:
         """Store that a kind is about to start something; its folder for notes."""

@@ -16,7 +16,7 @@ from holdfast.kinds import registry
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Running
 from holdfast.kinds.site import Site
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import programs
+from holdfast.local import program_logs, programs
 from holdfast.local.boot import boot_id
 from holdfast.local.environment import of_resource
 from holdfast.local.rehearsing import FOLDER
@@ -158,6 +158,7 @@ async def _run(request: Request) -> Reply:
 
 async def serve() -> None:
     """Until recovery hangs up."""
+    program_logs.quote_in_reasons()  # a problem becomes the `detail`, which is not recorded
     runner, replies = Runner(), os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)
     while line := await asyncio.to_thread(sys.stdin.buffer.readline):

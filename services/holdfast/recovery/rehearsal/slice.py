@@ -113,7 +113,7 @@ class Slice:
         )
         if not ended.ok:
             cure = "see `systemctl status dbus`"
-            raise Cannot("systemd makes no control group for the sandbox", cure, ended.reason)
+            raise Cannot("systemd makes no control group for the sandbox", cure, ended.diagnosis)
 
 
 def _kill_each(group: Cgroup) -> None:

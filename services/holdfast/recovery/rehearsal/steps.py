@@ -303,7 +303,7 @@ class Steps:
             [*PROGRAM, verb], needs.EXAMINE_WITHIN, clean_environment(), given=given, merged=False
         )
         if not ended.ok:
-            raise Cannot("the sandbox's files cannot be examined", "try again", ended.reason)
+            raise Cannot("the sandbox's files cannot be examined", "try again", ended.diagnosis)
         return msgspec.json.decode(ended.output, type=Traces)
 
     async def _ask(

@@ -97,5 +97,5 @@ async def _run(task: Task, arguments: list[str], within: float) -> bool:
     for line in ended.text.splitlines():
         _log.warning("%s", line)
     if not ended.ok:
-        _log.warning("the originals of an earlier version are not all closed: %s", ended.reason)
+        _log.warning("the originals of an earlier version are not all closed: %s", ended.diagnosis)
     return ended.ok

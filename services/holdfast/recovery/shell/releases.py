@@ -120,4 +120,4 @@ def _remove_mount_points(folders: FoldersResource) -> None:
     environment = os.environ | folders.commands().environment
     ended = programs.run_blocking([*PROGRAM, "remove-mount-points"], REMOVED_WITHIN, environment)
     if not ended.ok:
-        raise ActionFailed(f"its mount points could not be removed: {ended.reason}")
+        raise ActionFailed(f"its mount points could not be removed: {ended.diagnosis}")

@@ -23,6 +23,7 @@ from holdfast.events.hands import RoleCommandFailed
 from holdfast.ids import uuid7
 from holdfast.local import programs
 from holdfast.local.files import replace_atomically
+from holdfast.local.program_logs import ROLE_COMMAND, ProgramLog
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.role_endpoint import Standing
@@ -99,10 +100,9 @@ class RoleCommands:
         environment.pop("NOTIFY_SOCKET", None)
         result = await programs.run(argv, COMMAND_DEADLINE, environment)
         if not result.ok:
-            _log.error("the command for %s being %s here failed: %s", group, role, result.reason)
-            self._failed(
-                RoleCommandFailed(group=group, node=self._node, role=role, reason=result.reason)
-            )
+            reason = result.explain(ProgramLog(group, ROLE_COMMAND), f"role {role}")
+            _log.error("the command for %s being %s here failed: %s", group, role, reason)
+            self._failed(RoleCommandFailed(group=group, node=self._node, role=role, reason=reason))
         await asyncio.to_thread(self._write)
 
     def _read(self) -> dict[str, bool]:

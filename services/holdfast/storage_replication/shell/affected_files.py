@@ -46,7 +46,7 @@ async def find(mountpoint: str, ranges: Ranges) -> Affected:
     try:
         return msgspec.json.decode(result.output, type=Affected)
     except msgspec.DecodeError:
-        return Affected(note=f"the search for files failed: {result.reason}"[:200])
+        return Affected(note=f"the search for files failed: {result.diagnosis}"[:200])
 
 
 def search(mountpoint: str, ranges: Ranges) -> Affected:

@@ -33,7 +33,7 @@ async def grow(resource: FilesystemResource, served: str) -> tuple[bool, str]:
     ended = await programs.run(words, GROW_WITHIN, clean_environment() | commands.environment)
     if ended.ok:
         return bool(Code.GROWN.phrase.search(ended.last_line)), ""
-    return False, ended.reason.split(": ", 1)[-1]
+    return False, ended.diagnosis.split(": ", 1)[-1]
 
 
 class FilesystemGrowth:

@@ -130,7 +130,9 @@ class Route:
             await asyncio.sleep(TROUBLE_PAUSE if self._failures or self._astray else usual)
 
     async def _check(self) -> None:
-        holder, who = await route_command.check(self.routed_by, self._ip, self.site.node)
+        holder, who = await route_command.check(
+            self.routed_by, self._ip, self.site.node, self.site.output
+        )
         self._here, self._astray = holder is Holder.HERE, ""
         if self._owns and not self._here:
             who = "no machine" if holder is Holder.NOWHERE else who[:100] or "another machine"
@@ -144,7 +146,9 @@ class Route:
     async def _claim(self, within: float) -> None:
         if monotonic() >= self.site.dead_man.due_at():
             raise NoAnswer("this node holds no lease")
-        await route_command.claim(self.routed_by, self._ip, self.site.node, within)
+        await route_command.claim(
+            self.routed_by, self._ip, self.site.node, within, self.site.output
+        )
         self._here, self._astray, self._failures = True, "", 0
 
     def _unclaimable(self) -> str:

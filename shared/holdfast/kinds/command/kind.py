@@ -26,8 +26,9 @@ from holdfast.kinds.section import ResourceSection
 from holdfast.kinds.site import Site
 from holdfast.local import action_time, cgroup, programs
 from holdfast.local.cgroup import Cgroup
-from holdfast.local.child_log import KILLED, last_line, size
+from holdfast.local.child_log import KILLED, last_line_of, size, written_since
 from holdfast.local.environment import of_resource
+from holdfast.local.program_logs import ProgramLog
 from holdfast.timing import backoff
 from holdfast.workloads import footprint, logins, processes
 from holdfast.workloads.deadman import DeadMan
@@ -70,9 +71,13 @@ class CommandKind:
         dead_man: DeadMan,
         spawned: Callable[[Spawned], None],
         start_verifies: bool = False,
+        published: Callable[[bytes], str] = lambda _: "",
     ) -> None:
-        """`start_verifies`: the start command checks its own result, so a start needs no probe."""
-        self._start_verifies = start_verifies
+        """`start_verifies`: the start command checks its own result, so a start needs no probe.
+
+        `published` is that of the resource's section.
+        """
+        self._start_verifies, self._published = start_verifies, published
         self._config, self._node, self._log = config, node, log
         self._dead_man, self._spawned = dead_man, spawned
         self._launcher = Launcher()
@@ -170,7 +175,7 @@ class CommandKind:
             return Stopped(found=False)
         found = answer is Answer.RUNNING or (known.may_run and answer is not Answer.STOPPED)
         code, how = await self._run(self._config.stop, action, deadline - action_time.now())
-        killed = last_line(self._log, self._before).startswith(KILLED)
+        killed = last_line_of(self._read_output()).startswith(KILLED)
         doubted = self.may_be_half_up and known.may_run and code not in {0, *self.cannot_stop}
         pause = ASK_AGAIN
         while True:
@@ -222,7 +227,7 @@ class CommandKind:
     async def _ask(self, action: RunAction, timeout: float) -> tuple[Answer, str]:
         """What the probe says, and how, with the cure if that is neither yes nor no."""
         code, output = await self._run(self._config.probe, action, timeout)
-        answer = probe.read(code, last_line(self._log, self._before))
+        answer = probe.read(code, last_line_of(self._read_output()))
         if answer in (Answer.ABSENT, Answer.UNCLEAR):
             output = f"{output} ({probe.explain(code)})"
         return answer, output
@@ -275,23 +280,37 @@ class CommandKind:
                 for process in begun:
                     processes.kill(Workload(process, "", cgroup=group))
         if child is not None and child.code is not None:
-            output = last_line(self._log, self._before)
-            how = f"exited with {child.code}: {output}" if output else f"exited {child.code}"
-            return child.code, how
+            return child.code, f"exited with {child.code}{self._describe_output(action)}"
         for process in begun:
             if not await processes.wait_gone(Workload(process, "", cgroup=group), KILL_GRACE):
                 return None, f"took longer than {timeout:.1f} s, and SIGKILL did not end it"
             self._unended.discard(process)
         return None, f"took longer than {timeout:.1f} s and was killed"
 
+    def _read_output(self) -> bytes:
+        return written_since(self._log, self._before)
+
+    def _describe_output(self, action: RunAction) -> str:
+        """Quote what the last command has published, or else name its log."""
+        output = self._read_output()
+        if words := self._published(output):
+            return f": {words}"
+        return ProgramLog(action.group, action.resource).refer_to(output)
+
     def _environment(self, action: RunAction) -> dict[str, str]:
         ours = of_resource(action.group, action.resource, action.epoch, self._node)
         return ours | {logins.VARIABLE: logins.of_log(self._log)} | self._config.environment
 
 
-def make(config: ResourceSection, site: Site, *, start_verifies: bool = False) -> CommandKind:
+def make(
+    config: ResourceSection,
+    site: Site,
+    commands: CommandResource | None = None,
+    *,
+    start_verifies: bool = False,
+) -> CommandKind:
     """For this kind, and for every other one that consists of commands."""
-    commands = config.commands()
+    commands = commands or config.commands()
     if commands is None:
         raise TypeError(f"{type(config).__name__} has no commands, and its kind no `make`")
     return CommandKind(
@@ -301,6 +320,7 @@ def make(config: ResourceSection, site: Site, *, start_verifies: bool = False) -
         dead_man=site.dead_man,
         spawned=site.spawned,
         start_verifies=start_verifies,
+        published=config.published,
     )
 
 

@@ -15,7 +15,7 @@ import msgspec
 from holdfast.http_client import NoAnswer
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import Refused, Unsure, call, opened
-from holdfast.kinds.container.models import PROJECT, Container, Image, Volume, last_line, log_lines
+from holdfast.kinds.container.models import PROJECT, Container, Image, Volume, log_lines
 
 SOCKETS = ("/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock")
 ANSWER_WITHIN = 10.0
@@ -178,20 +178,13 @@ class Engine:
         changes = await self._call("GET", f"/containers/{quote(one)}/changes")
         return [change["Path"] for change in _read(changes, object) or []]  # null: none
 
-    async def last_output(self, one: str) -> str:
-        """The last line that it wrote; "" if its log cannot be read."""
-        return last_line(await self._log(one, 5))
-
     async def output(self, one: str, lines: int) -> list[str]:
         """The last lines that a container wrote; none if its log cannot be read."""
-        return log_lines(await self._log(one, lines))
-
-    async def _log(self, one: str, lines: int) -> bytes:
         try:
             path = f"/containers/{quote(one)}/logs"
-            return await self._call("GET", path, stdout=1, stderr=1, tail=lines)
+            return log_lines(await self._call("GET", path, stdout=1, stderr=1, tail=lines))
         except (Refused, Unsure):
-            return b""
+            return []
 
     async def described(self, path: str) -> dict[str, Any]:
         """All that the engine says at a path of its API, such as `/info`."""

@@ -26,6 +26,7 @@ from holdfast.kinds.container.options import mount
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.local import action_time
+from holdfast.local.program_logs import ProgramLog
 from holdfast.workloads.footprint import Footprint
 
 KILL_GRACE = 4.0
@@ -80,7 +81,7 @@ class ContainerKind:
 
     async def start(self, action: RunAction) -> Running:
         """Start it, or adopt what runs; up is what its health check says."""
-        limit = action.timeout + action.patience
+        limit, log = action.timeout + action.patience, ProgramLog(action.group, action.resource)
         retry_until = action_time.now() + max(0.8 * limit, limit - REPORT_WITHIN)
         try:
             engine = await self._answering(0.8 * action.timeout)
@@ -93,12 +94,14 @@ class ContainerKind:
         try:
             await calm(engine, containers)
             project, retry_for = bool(self._config.compose), retry_until - action_time.now()
-            found = await bring_up(engine, containers, project=project, retry_for=retry_for)
+            found = await bring_up(
+                engine, containers, project=project, retry_for=retry_for, log=log
+            )
         except Refused as error:
             raise await self._refused(engine, error) from error
         running = [one for one in found if one.up]
         if not running and len(found) == 1:  # it was up for a moment
-            raise await ended(engine, found[0])
+            raise await ended(engine, found[0], log)
         if not running:
             raise ActionFailed(f"nothing of {self._members.key} runs after its start")
         self._guard.hold(running)

@@ -176,11 +176,6 @@ class Image(_Model):
     config: Config | None = None
 
 
-def last_line(log: bytes) -> str:
-    """The last of `log_lines`; "" if there is none. Pure."""
-    return "".join(log_lines(log)[-1:])
-
-
 def log_lines(log: bytes) -> list[str]:
     """Of a log as the API sends it: frames with a header of 8 bytes, or plain text. Pure."""
     text = bytearray()

@@ -11,16 +11,23 @@ from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.members import ending, layers
 from holdfast.kinds.container.models import SERVICE, Container
 from holdfast.local import action_time
+from holdfast.local.program_logs import ProgramLog
 from holdfast.timing import backoff
 
 POLL_AGAIN, POLL_AT_LEAST = 0.1, 2.0
 CHECK_WITHIN = 30.0
 """Seconds, as engines give a health check that names no limit."""
 START_AGAIN = 1.0
+KEPT_LINES = 40
 
 
 async def bring_up(
-    engine: Engine, containers: list[Container], *, project: bool, retry_for: float = math.inf
+    engine: Engine,
+    containers: list[Container],
+    *,
+    project: bool,
+    retry_for: float = math.inf,
+    log: ProgramLog | None = None,
 ) -> list[Container]:
     """Start them in order, each when those it depends on are up. The caller limits the time.
 
@@ -28,7 +35,7 @@ async def bring_up(
     started again for `retry_for` seconds, also if it had been up. Returns the containers as they
     were last seen: each is up, or has ended with 0.
     """
-    start = _Start(engine, ending(containers), project, action_time.now() + retry_for)
+    start = _Start(engine, ending(containers), project, action_time.now() + retry_for, log)
     found: list[Container] = []
     for layer in layers(containers):
         for one in layer:
@@ -46,6 +53,7 @@ class _Start:
     to_end: set[str]
     project: bool
     retry_until: float
+    log: ProgramLog | None
     working: set[str] = field(default_factory=set)
     """Each `Container.run` whose health check has passed."""
 
@@ -62,7 +70,7 @@ class _Start:
             if not failed and not awaited:
                 return found
             if failed and (not self.project or action_time.now() >= self.retry_until):
-                raise await ended(self.engine, failed[0])
+                raise await ended(self.engine, failed[0], self.log)
             for one in awaited:
                 if one.labels.get(SERVICE) not in self.to_end and await _works(self.engine, one):
                     self.working.add(one.run)
@@ -82,10 +90,12 @@ class _Start:
         return now
 
 
-async def ended(engine: Engine, one: Container) -> ActionFailed:
-    """How it did, with its last words."""
-    output = await engine.last_output(one.id)
-    return ActionFailed(f"{one.called} {one.describe()}{output and ': '}{output}")
+async def ended(engine: Engine, one: Container, log: ProgramLog | None) -> ActionFailed:
+    """Say how a container has ended. Its last lines go to `log`: the next start may remove it."""
+    how = f"{one.called} {one.describe()}"
+    if log is not None:
+        how += log.keep(how, "\n".join(await engine.output(one.id, KEPT_LINES)).encode())
+    return ActionFailed(how)
 
 
 async def _works(engine: Engine, one: Container) -> bool:

@@ -275,7 +275,7 @@ class _Cloning:
         """The path of a holder's network namespace. Raises Unable unless a kill would reach it."""
         found = await self._engine.container(holder)
         if found is None or not found.up:
-            said = await self._engine.last_output(holder)
+            said = "".join(await self._engine.output(holder, 1))  # it runs no program of a user
             raise Unable(f"the container that holds a clone's network has ended: {said}")
         if found.state.pid not in self._stage.cgroup.pids():
             raise Unable("the engine does not put containers into the rehearsal's control group")

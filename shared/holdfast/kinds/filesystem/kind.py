@@ -92,7 +92,7 @@ def _disk(source: str) -> str:
 def make(config: FilesystemResource, site: Site) -> Kind:
     """For recovery."""
     commands = config.commands(site.volumes.get(config.volume or "", ""))
-    return kind.make(commands, site, start_verifies=True)
+    return kind.make(config, site, commands, start_verifies=True)
 
 
 async def missing(config: FilesystemResource) -> str:
@@ -119,7 +119,7 @@ async def obstacle(config: FilesystemResource, trial: Trial) -> str:
     # The mount point keeps a run that hangs from being taken for another file system's.
     words = [*commands.probe[:-1], "try", config.mountpoint, *known]
     result = await run(words, 60, of_resource("", "", 0, trial.node) | commands.environment)
-    return "" if result.ok else result.reason.split(": ", 1)[-1]
+    return "" if result.ok else result.diagnosis.split(": ", 1)[-1]
 
 
 def supported(type: str) -> bool:

@@ -14,6 +14,7 @@ from holdfast.kinds import claiming
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.task import SOCKET, TASK, Task, on_node
 from holdfast.kinds.section import Claim, Fault, ResourceSection
+from holdfast.local.child_log import last_line_of
 from holdfast.sections import Positive
 from holdfast.structs import replace
 
@@ -72,6 +73,10 @@ class FilesystemResource(
             checks=self.checks,
             recovery=self.recovery,
         )
+
+    def published(self, output: bytes) -> str:
+        """Return the last line, since the program is Holdfast's own."""
+        return last_line_of(output)
 
     def on_node(self, node: str) -> Self:
         """As it is there."""

@@ -44,9 +44,8 @@ async def look(config: FilesystemResource, within: float | None) -> CheckResult:
     """Try the file system once, in a process of its own. `judge` says what the result means."""
     commands = config.commands()
     environment = clean_environment() | commands.environment
-    return command.result_of(
-        await programs.run([*commands.probe[:-1], "look"], within, environment)
-    )
+    ended = await programs.run([*commands.probe[:-1], "look"], within, environment)
+    return command.result_of(ended, ended.diagnosis)
 
 
 class FilesystemWatcher:
@@ -89,7 +88,7 @@ class FilesystemWatcher:
                     report(Health.UNKNOWN, told := why)
         finally:
             await end(looking)
-        return command.result_of(programs.Ended(how="did not end; killed", late=True))
+        return CheckResult(ok=False, reason="did not end; killed", slow=True)
 
     async def _wait_for_change(
         self, changed: asyncio.Event, logged: Callable[[str], bool], until: float

@@ -163,7 +163,7 @@ def _look_up(accounts: _Accounts, keys: Iterable[str]) -> dict[str, int]:
     done = programs.run_blocking(command, LOOKUP_WITHIN, merged=False)
     try:
         if done.code not in (0, _NOT_FOUND):
-            raise OSError(done.reason)
+            raise OSError(done.diagnosis)
         entries = (line.split(":") for line in done.text.splitlines())
         return {entry[0]: int(entry[2]) for entry in entries}
     except (OSError, ValueError, IndexError) as error:

@@ -14,6 +14,7 @@ from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.task import LAST_ID, TASK, Task
 from holdfast.kinds.section import Claim, Fault, ResourceSection
+from holdfast.local.child_log import last_line_of
 from holdfast.local.mounts import within
 from holdfast.sections import Positive
 
@@ -70,6 +71,10 @@ class FoldersResource(
             checks=self.checks,
             recovery=self.recovery,
         )
+
+    def published(self, output: bytes) -> str:
+        """Return the last line, since the program is Holdfast's own."""
+        return last_line_of(output)
 
     def claims(self) -> list[Claim]:
         """The mount points."""

@@ -22,6 +22,7 @@ from holdfast.kinds.guest_service.section import GuestServiceResource
 from holdfast.kinds.site import Site
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain
+from holdfast.local.program_logs import ProgramLog
 
 ASK_EVERY = 1.0
 GRACE = 20.0
@@ -98,7 +99,7 @@ class _Start:
         self._asked = False
         """The guest's service manager has received the command."""
         self._refusal = ""
-        """What the service manager said against the command."""
+        """Says that the service manager has refused the command, if it has."""
         self._obstacle: ActionFailed | None = None
         self._check = ""
         """Why a check failed last."""
@@ -171,7 +172,9 @@ class _Start:
             outcome = await agent.run(*command)
         self._asked = True
         if outcome is not None and not outcome.ok:
-            self._refusal = f"the guest does not start {name}: {outcome.text or 'no reason given'}"
+            log = ProgramLog(self._action.group, self._action.resource)
+            refusal = f"the guest does not start {name}"
+            self._refusal = refusal + log.keep(refusal, outcome.text.encode())
 
     async def _frozen(self) -> ActionFailed | None:
         try:

@@ -28,6 +28,7 @@ class OcfKind(CommandKind):
             log=site.log,
             dead_man=site.dead_man,
             spawned=site.spawned,
+            published=config.published,
         )
         self._section = config
 

@@ -120,7 +120,8 @@ async def _ask(program: Path) -> str:
     if ended.late:
         raise Unable(f"the agent {program} did not print its metadata within 10 s")
     if not ended.output and ended.code in (None, programs.NOT_EXECUTABLE, programs.NOT_FOUND):
-        raise Unable(f"the agent {program} cannot be executed: {ended.reason}")
+        cure = "run it with `meta-data` to see why"
+        raise Unable(f"the agent {program} cannot be executed ({ended.how}): {cure}")
     return ended.text
 
 

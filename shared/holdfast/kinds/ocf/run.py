@@ -12,6 +12,7 @@ import sys
 import threading
 
 REASON = b"ocf-exit-reason:"
+MAX_REASON = 200
 MAX_READ = 256 * 1024
 SHIMS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "shims")
 RUNNING, UNCLEAR, ABSENT, STOPPED = 0, 2, 5, 7
@@ -99,6 +100,10 @@ def _piped(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
             return code, output
 
 
+def _publish(text: str) -> None:
+    os.write(1, REASON + text.encode(errors="replace") + b"\n")
+
+
 def main(action: str) -> int:
     """Run it, and end our output with its reason."""
     if os.access("/run", os.W_OK):  # without root, agents that keep nothing there still work
@@ -108,13 +113,16 @@ def main(action: str) -> int:
     try:
         code, output = run(command, environment(action))
     except OSError as error:
-        print(f"{command[0]}: {error.strerror}")  # noqa: T201
+        _publish(f"{command[0]}: {error.strerror}")
         return 127
     if output and not output.endswith(b"\n"):
-        print()  # noqa: T201
-    why = reason(output)
-    if why or code:
-        print(f"{why or 'no reason was given'} (the agent's exit code is {code})")  # noqa: T201
+        os.write(1, b"\n")
+    why = reason(output)[:MAX_REASON]
+    if code and not why:
+        log = f"{os.environ['HOLDFAST_GROUP']} {os.environ['HOLDFAST_RESOURCE']}"
+        why = "no reason was given" + (f"; see `holdfast logs {log}`" if output.strip() else "")
+    if why:
+        _publish(f"{why} (the agent's exit code is {code})")
     return _MONITOR.get(code, code) if action == "monitor" else code
 
 

@@ -10,7 +10,9 @@ from msgspec import Meta
 
 from holdfast.kinds import claiming
 from holdfast.kinds.command.section import CommandResource
+from holdfast.kinds.ocf.run import REASON
 from holdfast.kinds.section import Claim, ClaimType, Fault, ResourceSection
+from holdfast.local.child_log import last_line_of
 from holdfast.sections import Positive
 
 Reader = Callable[[str, str], list[Claim]]
@@ -123,6 +125,11 @@ class OcfResource(
             checks=self.checks,
             recovery=self.recovery,
         )
+
+    def published(self, output: bytes) -> str:
+        """Return the last line that is marked as a reason, as Pacemaker does."""
+        marked = [line for line in output.split(b"\n") if line.startswith(REASON)]
+        return last_line_of(marked[-1].removeprefix(REASON)) if marked else ""
 
     def texts(self) -> dict[str, str]:
         """The parameters as agents take them."""

@@ -10,8 +10,9 @@ from holdfast.kinds.process.section import ProcessResource, filled
 from holdfast.kinds.site import Site
 from holdfast.local import action_time, cgroup, proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.local.child_log import last_line
+from holdfast.local.child_log import size, written_since
 from holdfast.local.environment import clean_environment
+from holdfast.local.program_logs import ProgramLog
 from holdfast.workloads import footprint, launcher, logins, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.footprint import Footprint
@@ -46,6 +47,7 @@ class ProcessKind:
         token, group = action.known.token, self._cgroup()
         fill = action.group, action.epoch, self._node
         configured = {k: filled(v, *fill) for k, v in self._config.environment.items()}
+        log, before = ProgramLog(action.group, action.resource), size(self._log)
         try:
             child = await self._launcher.launch(
                 self._config.wrapped([filled(word, *fill) for word in self._config.command]),
@@ -66,7 +68,7 @@ class ProcessKind:
             raise ActionFailed(f"{self._config.command[0]}: {error.strerror or error}") from error
         instance = child.process.instance
         self._spawned(Spawned(action.resource, token, instance, child.process.pid))
-        return Running(instance, child.ended, lambda: self._epitaph(child, group))
+        return Running(instance, child.ended, lambda: self._epitaph(child, group, log, before))
 
     async def stop(self, action: RunAction) -> Stopped:
         """In order, with all that it started, until none of that is left."""
@@ -106,9 +108,8 @@ class ProcessKind:
     def _cgroup(self) -> Cgroup:
         return cgroup.of_log(self._log)
 
-    def _epitaph(self, child: launcher.Child, group: Cgroup) -> str:
-        output = last_line(self._log)
-        how = f"{child.how()}: {output}" if output else child.how()
+    def _epitaph(self, child: launcher.Child, group: Cgroup, log: ProgramLog, before: int) -> str:
+        how = child.how() + log.refer_to(written_since(self._log, before))
         if child.code != 0:
             return how
         left = processes.related(Workload(child.process, "", cgroup=group), proctable.table())

@@ -83,5 +83,5 @@ async def _ask(question: str, words: list[str]) -> list[str]:
     ask = ["/bin/sh", "-c", _ASK, "packages", image.host_root(), question, *words]
     result = await programs.run(ask, WITHIN, clean_environment())
     if not result.ok:
-        raise ActionFailed(f"the package manager does not answer: {result.reason}")
+        raise ActionFailed(f"the package manager does not answer: {result.diagnosis}")
     return result.text.splitlines()

@@ -13,6 +13,16 @@ _ALWAYS_FULL = ("squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs")
 _REQUESTS = re.compile(r"block\.\d+\.(?:rd|wr|fl)\.reqs=(\d{1,20})$", re.MULTILINE)
 _SENT = re.compile(r"net\.\d+\.tx\.pkts=(\d{1,20})$", re.MULTILINE)
 _TIMED_OUT = ("Guest agent is not responding", "guest agent command timed out")
+_HOOK_FAILED = "Hook script execution failed"
+_OWN_HOOK = re.compile(r"Holdfast protects .+, and its group does not run here")
+
+
+def without_hook_output(errors: str) -> str:
+    """Cut off the output of a user's hook script, which libvirt puts at the end of its error."""
+    before, failed, rest = errors.partition(_HOOK_FAILED)
+    if not failed or _OWN_HOOK.search(rest.partition("\n")[0]):
+        return errors
+    return f"{before}a hook script in /etc/libvirt/hooks has failed: see libvirt's log"
 
 
 class Agent(Enum):

@@ -195,5 +195,5 @@ async def _run(*command: str | Path) -> str:
     if ended.code == programs.NOT_FOUND:
         raise Unable("its image files need qemu-img and qemu-nbd (Debian: qemu-utils)")
     if not ended.ok:
-        raise ActionFailed(f"an image cannot be opened: {ended.reason}")
+        raise ActionFailed(f"an image cannot be opened: {ended.diagnosis}")
     return ended.text

@@ -155,7 +155,7 @@ def _ip(*arguments: str) -> None:
     if ended.code == programs.NOT_FOUND:
         raise Unable("its network needs the program `ip` (Debian: iproute2)")
     if not ended.ok:
-        raise Unable(f"its network cannot be built: `ip {' '.join(arguments)}`: {ended.reason}")
+        raise Unable(f"its network cannot be built: `ip {' '.join(arguments)}`: {ended.diagnosis}")
 
 
 async def _inside(namespace: Path, call: Callable[[], T]) -> T:

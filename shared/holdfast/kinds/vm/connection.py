@@ -14,6 +14,7 @@ from typing import ClassVar
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.vm.answers import without_hook_output
 from holdfast.kinds.vm.virsh import ANSWER_WITHIN, NOT_INSTALLED, NoAnswer
 from holdfast.local.environment import clean_environment
 from holdfast.local.stopping import end
@@ -185,5 +186,6 @@ async def _kill(virsh: Process) -> None:
 
 
 def _errors(said: str) -> str:
+    said = without_hook_output(said)
     lines = (line.removeprefix("error: ") for line in said.splitlines() if line.startswith("error"))
     return printable("; ".join(lines)) or "virsh has ended"

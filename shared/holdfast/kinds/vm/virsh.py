@@ -5,6 +5,7 @@ daemon hangs.
 """
 
 from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.vm.answers import without_hook_output
 from holdfast.kinds.vm.states import State
 from holdfast.local import programs
 from holdfast.local.environment import clean_environment
@@ -30,10 +31,10 @@ async def virsh(*arguments: str, within: float | None = ANSWER_WITHIN) -> str:
     if ended.late:
         raise NoAnswer(f"libvirt does not answer `virsh {arguments[0]}` in time")
     if ended.code is None:
-        raise NoAnswer(f"virsh: {ended.reason}")
+        raise NoAnswer(f"virsh: {ended.diagnosis}")
     if ended.code == programs.NOT_FOUND:
         raise Unable(NOT_INSTALLED)
-    lines = ended.errors.decode(errors="replace").splitlines()
+    lines = without_hook_output(ended.errors.decode(errors="replace")).splitlines()
     message = "; ".join(line.removeprefix("error: ") for line in lines if line)[-600:]
     if "failed to connect to the hypervisor" not in message:
         said = message or ended.text.strip()[-600:] or ended.how

@@ -109,7 +109,7 @@ STANDINS: list[tuple[Any, str, Any]] = [
     (supervisor, "LostPages", Sound),
     (supervisor, "kill", _kill),
     (supervisor, "gone", _gone),
-    (supervisor, "last_line", lambda _log: ""),
+    (supervisor, "written_since", lambda _log, _before: b""),
     (proctable, "busy", lambda _pid: False),
     (role, "kill", _kill),
     (reports, "uuid7", _mint),

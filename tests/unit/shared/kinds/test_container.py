@@ -17,7 +17,7 @@ from holdfast.kinds.container.connection import NoEngine, Refused, Unsure, call
 from holdfast.kinds.container.creation import body, parse_environment, uncovered
 from holdfast.kinds.container.kind import ContainerKind, missing
 from holdfast.kinds.container.members import DEPENDS_ON, ending, explain_start_failure, layers
-from holdfast.kinds.container.models import PROJECT, SERVICE, Config, Container, State, last_line
+from holdfast.kinds.container.models import PROJECT, SERVICE, Config, Container, State, log_lines
 from holdfast.kinds.container.options import BadOption, mount, port
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.container.watch import judge
@@ -92,14 +92,14 @@ def test_a_line_that_is_no_secret_is_named_and_not_shown() -> None:
 @given(st.binary(max_size=64), st.lists(st.binary(max_size=12), max_size=3))
 def test_a_log_is_read_whatever_it_holds(rest: bytes, lines: list[bytes]) -> None:
     framed = b"".join(b"\1\0\0\0" + len(one).to_bytes(4, "big") + one for one in lines)
-    assert "\n" not in last_line(framed + rest)
+    assert not any("\n" in line for line in log_lines(framed + rest))
 
 
-def test_the_last_line_of_a_log() -> None:
+def test_the_lines_of_a_log() -> None:
     frames = [b"one\n", b"FATAL: no \x1b[1mspace\n", b"\n"]
     framed = b"".join(b"\2\0\0\0" + len(one).to_bytes(4, "big") + one for one in frames)
-    assert last_line(framed) == "FATAL: no [1mspace"
-    assert last_line(b"plain\ntext\n") == "text"
+    assert log_lines(framed)[-1] == "FATAL: no [1mspace"
+    assert log_lines(b"plain\ntext\n") == ["plain", "text"]
 
 
 def test_data_that_no_volume_covers_is_found() -> None:

@@ -81,11 +81,13 @@ async def test_a_lost_outcome_does_not_repeat_the_restart(guest):
 
 
 @pytest.mark.parametrize("action", [START, RESTART])
-async def test_a_broken_service_fails_early_with_bounded_and_printable_words(guest, action):
+async def test_a_broken_service_fails_early_and_its_words_are_only_logged(guest, action, logged):
     await guest.boot()
     guest.agent.broken = True
-    with pytest.raises(ActionFailed, match="Failed to start service") as raised:
+    with pytest.raises(ActionFailed, match="see `holdfast logs erp db`") as raised:
         await guest.kind.start(action)
+    assert "Failed to start service" not in str(raised.value)
+    await logged("erp.db", "Failed to start service")
     assert type(raised.value) is ActionFailed
     assert str(raised.value).isprintable()
     assert len(str(raised.value)) < 400

@@ -5,6 +5,7 @@ signal only after the recheck, so a recheck changes no state and uses up no atte
 repeats its signal with every pulse, so a failure that lasts is rechecked.
 """
 
+import dataclasses
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -110,7 +111,9 @@ class Recheck:
         if name != ProbeName.PROBE or (own := probe.Own.of(config, setting)) is None:
             return None
         # Twice the time tells a probe that is slow from one that hangs.
-        extended = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
+        extended = dataclasses.replace(
+            own, check=replace(own.check, deadline=2 * own.check.deadline)
+        )
         return own.check, extended.run
 
     def _not_restarted(self, signal: SignalSummary, result: CheckResult) -> Draft:

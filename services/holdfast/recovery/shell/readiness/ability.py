@@ -18,6 +18,7 @@ from holdfast.kinds import registry
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.program import ProgramSection
 from holdfast.local.environment import clean_environment, of_resource
+from holdfast.local.program_logs import ProgramLog
 from holdfast.local.programs import run
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
@@ -151,4 +152,5 @@ async def _ask(
     plan: GroupPlan, state: GroupState, name: str, config: CommandResource
 ) -> tuple[Answer, int | None, str]:
     environment = of_resource(plan.group, name, state.epoch, plan.node) | config.environment
-    return await probe.ask(config.probe, environment, _PROBE_WITHIN)
+    published, log = plan.resources[name].published, ProgramLog(plan.group, name)
+    return await probe.ask(config.probe, environment, _PROBE_WITHIN, published, log)

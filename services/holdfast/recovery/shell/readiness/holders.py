@@ -110,7 +110,7 @@ class Holders:
         try:
             return msgspec.json.decode(ended.output.rstrip().split(b"\n")[-1], type=list[Holder])
         except msgspec.DecodeError:
-            return ended.reason
+            return ended.diagnosis
 
     def _is_own(self, name: str, holder: Holder) -> bool:
         """In doubt it is: a refusal for the group's own holder would never end."""

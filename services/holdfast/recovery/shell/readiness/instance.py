@@ -21,6 +21,7 @@ from holdfast.events import Draft, Health
 from holdfast.kinds.base import ActionFailed
 from holdfast.local import pidfds, ticks
 from holdfast.local.environment import of_resource
+from holdfast.local.program_logs import FOLLOWED, ProgramLog
 from holdfast.recovery.core.instances import Verdict, worst
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.structs import replace
@@ -48,7 +49,8 @@ class InstanceWatch:
                 self._watches.append(partial(_watch_unit, unit_of(followed)))
             if followed.process:
                 self._watches.append(partial(_watch_process, followed.process))
-            setting = checks.Setting(of_resource(plan.group, "follows", 0, plan.node))
+            log = ProgramLog(plan.group, FOLLOWED)
+            setting = checks.Setting(of_resource(plan.group, "follows", 0, plan.node), log=log)
             self._watches += [partial(_repeat, check, setting) for check in followed.checks]
         self._verdicts = [Verdict() for _ in self._watches]
         self._recovering: asyncio.TimerHandle | None = None

@@ -28,7 +28,7 @@ async def run(task: reading.Task, result: type[_T]) -> _T:
         environment[image.OUTLIVED] = "1"
     ended = await programs.run([sys.executable, "-I", "-m", reading.__name__], WITHIN, environment)
     if not ended.ok:
-        raise ActionFailed(f"the disks could not be read: {ended.reason}")
+        raise ActionFailed(f"the disks could not be read: {ended.diagnosis}")
     try:
         return msgspec.json.decode(ended.output.rpartition(b"\n")[2], type=result)
     except msgspec.DecodeError as error:

@@ -234,7 +234,7 @@ class Resource:
         if ended.late:
             raise self._failed(f"`{words}` hangs for {WITHIN:g} s", "see `dmesg`")
         if ended.code in (None, programs.NOT_FOUND):
-            raise self._failed(f"{command[0]} cannot be run: {ended.reason}", _INSTALL)
+            raise self._failed(f"{command[0]} cannot be run: {ended.diagnosis}", _INSTALL)
         output = printable(ended.errors.decode(errors="replace"))
         if re.search("No valid meta.data", output):
             raise NoMetadata(

@@ -23,6 +23,7 @@ from holdfast.kinds.filesystem.kind import HELPERS
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import action_time, mounts, programs
 from holdfast.local.environment import clean_environment
+from holdfast.local.program_logs import GRANT, ProgramLog
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.shell.drivers.base import ProbeResult, VolumeProblem
 
@@ -121,7 +122,8 @@ class NasDriver:
                     "HOLDFAST_NODE": wanted.node,
                     "HOLDFAST_EPOCH": str(wanted.epoch),
                 }
-                _run("`grant`", self._config.grant, environment, self._config.takes / 2)
+                log, within = ProgramLog(self._volume, GRANT), self._config.takes / 2
+                _run("`grant`", self._config.grant, environment, within, log=log)
             _run("mounting", self._mount.start, self._mount.environment, self._config.takes)
         with self._mounted() as root:
             claim_mark(root, wanted, marked=marked)
@@ -210,8 +212,15 @@ def mount_options(config: NasVolume, *, fenced: bool) -> str:
 
 
 def _run(
-    what: str, argv: list[str], environment: dict[str, str], within: float, *storage: str
+    what: str,
+    argv: list[str],
+    environment: dict[str, str],
+    within: float,
+    *storage: str,
+    log: ProgramLog | None = None,
 ) -> None:
+    """Run Holdfast's own program, or with `log` a user's. Raises VolumeProblem."""
+
     async def run() -> programs.Ended:
         async with action_time.observing(storage), action_time.timeout(within):
             return await programs.run(argv, None, clean_environment() | environment)
@@ -221,4 +230,5 @@ def _run(
     except TimeoutError:
         raise VolumeProblem(f"{what} failed: it did not end within {within:g} s") from None
     if not result.ok:
-        raise VolumeProblem(f"{what} failed: {result.reason}")
+        reason = result.explain(log, what) if log else result.diagnosis
+        raise VolumeProblem(f"{what} failed: {reason}")

@@ -16,7 +16,7 @@ from pathlib import Path
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.local import absent, pidfds, proctable
-from holdfast.local.child_log import last_line, open_log
+from holdfast.local.child_log import last_line_of, open_log, written_since
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
 from holdfast.storage_replication.control import VERSION, Admit, Ask, DataPathEvent, State
 from holdfast.storage_replication.core import membership
@@ -361,7 +361,8 @@ class Supervisor:
         finally:
             self._only_child_starts = False
         # A pulse has little room for this text, so the program and its folder are left out.
-        said = last_line(log).removeprefix("data_path: ").replace(f"{self._copy.folder}/", "")
+        said = last_line_of(written_since(log, 0))
+        said = said.removeprefix("data_path: ").replace(f"{self._copy.folder}/", "")
         raise OSError(f"{process.how()}: {said}")
 
     async def end_unheard(self) -> None:

@@ -148,7 +148,7 @@ def _run(command: list[str], path: Path) -> None:
     ended = programs.run_blocking(command, WITHIN)
     if not ended.ok:
         raise AttachError(
-            f"nbd-client: {ended.reason}",
+            f"nbd-client: {ended.diagnosis}",
             place=str(path),
             cure="see the kernel's log; the URI that `--uri` prints works without the driver",
         )

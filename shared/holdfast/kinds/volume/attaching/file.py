@@ -108,7 +108,7 @@ def detach(attachment: Attachment) -> None:
     if _shown(path):
         ended = programs.run_blocking(["fusermount3", "-u", str(path)], WITHIN)
         if not ended.ok:
-            raise in_use(path, "; ".join(users(path)) or ended.reason)
+            raise in_use(path, "; ".join(users(path)) or ended.diagnosis)
     path.unlink(missing_ok=True)  # takes away the copies of the mount in other namespaces
     _wait_until_gone(attachment)
     _remove(path)

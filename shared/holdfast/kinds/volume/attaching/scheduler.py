@@ -49,7 +49,7 @@ async def set_up_in_use(name: str) -> str:
         file = BLOCKS / name / "queue" / setting
         ended = await programs.run(["tee", str(file)], WITHIN, given=value.encode())
         if not ended.ok:
-            return ended.reason
+            return ended.diagnosis
     try:
         if send_buffer.too_small(BLOCKS / name):
             send_buffer.enlarge(BLOCKS / name)

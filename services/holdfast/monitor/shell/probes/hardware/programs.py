@@ -28,4 +28,4 @@ async def run(
     `secrets` go into the environment, which other users cannot read.
     """
     ended = await programs.run(words, deadline, {**clean_environment(), **(secrets or {})})
-    return command.result_of(ended), ended.text
+    return command.result_of(ended, ended.diagnosis), ended.text

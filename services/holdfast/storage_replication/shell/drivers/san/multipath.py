@@ -71,7 +71,7 @@ class Map:
         number = (self._folder / "slaves" / path / "dev").read_text().strip()
         done = self._run("dmsetup", "message", self._name, "0", f"{verb}_path {number}")
         if done is None or not done.ok:
-            why = done.reason if done else "install multipath-tools or dmsetup"
+            why = done.diagnosis if done else "install multipath-tools or dmsetup"
             raise VolumeProblem(f"cannot {verb} path {path} of {self._name}: {why}")
 
     def _daemon(self, *words: str) -> str:
@@ -87,5 +87,5 @@ class Map:
         environment = {"PATH": PATH, "LC_ALL": "C"}
         done = programs.run_blocking(command, self._within, environment, merged=False)
         if done.code is None:
-            raise VolumeProblem(f"`{' '.join(command)}`: {done.reason}: see multipathd's log")
+            raise VolumeProblem(f"`{' '.join(command)}`: {done.diagnosis}: see multipathd's log")
         return None if done.code == programs.NOT_FOUND else done
