@@ -126,7 +126,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "distant_lag": "what a rescue on a distant host may lose before people are notified; "
         "default `1m`",
         "verify_every": "how often the copies are compared in the background: at least `1h`, or "
-        "`never`; default `30d`, but `never` for a volume created before this key existed",
+        "`never`; default `30d`",
     },
     "VolumeMember": {
         "path": "a raw file, created if missing, or a device by its `/dev/disk/by-id` link",

@@ -118,7 +118,7 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     verified_at: Annotated[str, Meta(max_length=40)] = ""
     """Wall time (RFC 3339) at which all copies that were in sync had last been compared."""
     verify_monthly: bool = False
-    """It is verified monthly unless `verify_every` is set. Earlier versions created it without."""
+    """Version 1.1.0 verifies a volume monthly only if this is set. Later versions always do."""
     repairing: Annotated[str, Meta(max_length=36)] = ""
     """The `instance` of the copy on whose node a repair has begun and not ended. Equal copies prove
     nothing meanwhile, because a crash in a repair may spread the damage."""

@@ -8,6 +8,8 @@ from holdfast.bus.bus import BusTimeout
 from holdfast.client import leader, presence, shared_status
 from holdfast.client.connection import Target
 from holdfast.client.findings import degradations
+from holdfast.codes import Code
+from holdfast.config.live import needing_restart, read_at_start
 from holdfast.config.model import Audit
 from holdfast.console.deploy import restarts
 from holdfast.console.deploy.running import NO_MOVES, Running
@@ -16,7 +18,7 @@ from holdfast.failover_decider.core.messages import LeadAsked
 from holdfast.failover_decider.status.reply import status
 from holdfast.structs import replace
 from holdfast.wire import LeadRequest
-from holdfast.wire.configurations import PlaceReply, PlaceRequest
+from holdfast.wire.configurations import Loaded, PlaceReply, PlaceRequest
 from tests.support.decider_world import World, cluster
 
 FILE = cluster()
@@ -67,6 +69,21 @@ async def test_a_setting_is_changed_just_after_the_witness_has_died(world, leadi
     now = await leader.read_status(bus)
     assert not presence.heard(now, FILE, "gamma")
     assert (await restarts.planned(bus, now, FILE, new, may_move=False)).problems == []
+
+
+async def test_the_profile_does_not_change_beside_a_blank_voter_or_an_unfinished_change(world):
+    status = await leader.read_status(WorldBus(world))
+
+    def refused(status, pending):
+        services = {"recovery": Loaded(instance="1", number=2, pending=pending)}
+        replies = {"beta": PlaceReply(services=services)}
+        return [problem.key for problem in restarts.refuse_new_profile(status, replies)]
+
+    slow = replace(FILE, cluster=replace(FILE.cluster, profile="tolerant"))
+    keys = needing_restart(*(read_at_start(file, "beta", "recovery") for file in (FILE, slow)))
+    blank = replace(status, notice_codes={"beta": Code.NO_MEMORY})
+    assert refused(status, ["audit"]) == []
+    assert refused(status, keys) == refused(blank, []) == ["cluster.profile"]
 
 
 async def test_a_new_leader_is_doubted_anew_on_the_same_connection(world):

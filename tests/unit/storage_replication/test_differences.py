@@ -70,11 +70,11 @@ def test_only_a_new_volume_is_verified_monthly_by_default() -> None:
 
     def due(made: VolumeRecord, days: int, every=UNSET, since: datetime = created) -> bool:
         now = (since + timedelta(days)).isoformat()
-        return differences.due(made, differences.period(made, every), now)
+        return differences.due(made, differences.period(every), now)
 
     assert [due(made, 29), due(made, 31), due(made, 31, 0.0)] == [False, True, False]
     earlier = replace(made, verify_monthly=False)
-    assert [due(earlier, 400), due(earlier, 1, 3600.0)] == [False, True]
+    assert [due(earlier, 31), due(earlier, 1, 3600.0)] == [True, True]
     verified = replace(made, verified_at=(created + timedelta(100)).isoformat())
     assert [due(verified, 129), due(verified, 131)] == [False, True]
     assert due(verified, 1), "a clock that was far ahead does not put it off"

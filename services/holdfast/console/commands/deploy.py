@@ -31,7 +31,7 @@ from holdfast.console.deploy.steps import Files, Found, manifest_of
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
 from holdfast.console.light_witness import installing, user_service
-from holdfast.console.provision import certificates, nbd_clients
+from holdfast.console.provision import certificates, credentials, nbd_clients
 from holdfast.errors import HoldfastError
 
 
@@ -105,17 +105,29 @@ async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -
             report(warning, style="yellow")
         await rollout.change()
         rollout.driver.upgraded()
+        await _extend_certificates(rollout)
         await rollout.finish(store=False)
         for warning in nbd_clients.unguarded((await (await rollout.cluster()).status()).volumes):
             report(warning, style="yellow")
-        if ends := certificates.needless_end(rollout.home.path):
-            report(
-                f"The cluster's certificates end on {ends:%F}, and all groups would stop then. To "
-                f"make them last, run `holdfast init --renew --out {rollout.home.path}`, and then "
-                "`holdfast deploy`.",
-                style="yellow",
-            )
     return 0
+
+
+async def _extend_certificates(rollout: Rollout) -> None:
+    """Renew the certificates of earlier versions, at whose end all groups would stop."""
+    folder = rollout.home.path
+    if not (ends := certificates.needless_end(folder)):
+        return
+    try:
+        await rollout.try_new_certificates()
+        credentials.initialise(parsed(rollout.text), folder, renew=True)
+    except HoldfastError as error:  # the upgrade itself has succeeded
+        problem = f"The certificates end on {ends:%F}, and cannot be renewed: {error}"
+        remedy = f"Then run `holdfast init --renew --out {folder}`, and `holdfast deploy`."
+        report(f"{problem}\n{remedy}", style="yellow")
+    else:
+        report(
+            f"The certificates are renewed. Replace copies of operator/ and reader/ by {ends:%F}."
+        )
 
 
 async def _wanted(rollout: Rollout) -> tuple[str, bool]:

@@ -5,7 +5,7 @@ themselves report what is left, so a run that was cut short resumes where it was
 """
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 import msgspec
@@ -15,6 +15,7 @@ from holdfast.client import configurations
 from holdfast.client.leader import POLL
 from holdfast.client.presence import heard
 from holdfast.clock import monotonic
+from holdfast.codes import Code
 from holdfast.config import ClusterFile
 from holdfast.config.comparison import same
 from holdfast.config.live import differing, needing_restart, read_at_start, settings
@@ -26,6 +27,7 @@ from holdfast.wire import StatusReply
 from holdfast.wire.configurations import PlaceReply, PlaceRequest
 
 RESUME = "resume with `holdfast config apply`"
+PROFILE = "cluster.profile"
 _WITH_LEASES = {"failover_decider", "recovery"}
 _WITH_CHILDREN = {"recovery", "storage_replication"}
 
@@ -63,6 +65,8 @@ async def planned(
         for name in living
         if changed and name not in replies
     ]
+    if old.cluster.profile != new.cluster.profile:
+        problems += refuse_new_profile(status, replies)
     restarts = needed(old, new, replies)
     sentences = []
     for one in in_turn(restarts, new, status):
@@ -74,6 +78,17 @@ async def planned(
     problems += obstacles(restarts, status, may_move=may_move, anyway=anyway)
     moving = any(risk(one, status) for one in restarts)
     return Planned(sentences=sentences, problems=problems, moves=moving)
+
+
+def refuse_new_profile(status: StatusReply, replies: Mapping[str, PlaceReply]) -> Iterator[Problem]:
+    """Yield the machines that could not tell which length of lease they have to honour."""
+    for name, reply in replies.items():
+        if status.notice_says(name, Code.NO_MEMORY):
+            problem = f"cannot change while the voter of {name} recovers from a lost disk"
+            yield Problem(key=PROFILE, problem=problem, cure="wait until `status` is healthy")
+        elif any(PROFILE in service.pending for service in reply.services.values()):
+            problem = f"its last change has not taken effect on {name}"
+            yield Problem(key=PROFILE, problem=problem, cure=f"first {RESUME}")
 
 
 def needed(old: ClusterFile, new: ClusterFile, replies: Mapping[str, PlaceReply]) -> list[Restart]:

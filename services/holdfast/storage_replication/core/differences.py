@@ -106,11 +106,9 @@ def set_repairing(record: VolumeRecord, node: str, *, unfinished: bool) -> Volum
     return replace(record, repairing="") if repairing(record) in ("", node) else record
 
 
-def period(record: VolumeRecord, configured: float | UnsetType) -> float:
+def period(configured: float | UnsetType) -> float:
     """Seconds between two scheduled verifies; 0: there are none."""
-    if isinstance(configured, UnsetType):
-        return MONTH if record.verify_monthly else 0.0
-    return configured
+    return MONTH if isinstance(configured, UnsetType) else configured
 
 
 def due(record: VolumeRecord, every: float, now: str) -> bool:

@@ -5,6 +5,7 @@ import contextlib
 import os
 import shutil
 import stat
+from collections.abc import Collection
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -50,6 +51,13 @@ async def qemu_user(definition: Element) -> int | str:
         label = host.findtext("host/secmodel[model='dac']/baselabel", "+0:+0")
     user = label.partition(":")[0].removeprefix("+")
     return int(user) if user.isdecimal() else user
+
+
+def find_disk_on(definition: Element, paths: Collection[str]) -> str:
+    """Return a disk image or device of the domain that is one of `paths`. Waits for storage."""
+    wanted = {os.path.realpath(path) for path in paths}
+    named = [path for key in ("file", "dev") for path in values(definition, "disk//source", key)]
+    return next((path for path in named if os.path.realpath(path) in wanted), "")
 
 
 def nbd_sockets(definition: Element) -> list[str]:

@@ -6,8 +6,10 @@ import logging
 import signal
 from collections.abc import Iterable
 from pathlib import Path
+from xml.etree.ElementTree import Element
 
 from holdfast import clock
+from holdfast.config.volume_check import replicated
 from holdfast.kinds.base import (
     ActionFailed,
     Host,
@@ -227,6 +229,7 @@ class VmKind:
         """Paused at first: libvirt goes on with a start that was given up, and the guest must not
         run before its process can be killed."""
         defined = await definition.read(self._domain)
+        await self._refuse_unreplicated_disk(defined)
         await definition.grant_sockets(defined)
         await self._firmware.restore(defined)
         if not (self._memory and await self._memory.restore(action, defined)):
@@ -234,6 +237,18 @@ class VmKind:
             await self._domain.do("start", "--paused", "--force-boot", within=None)
         self._expect_qemu()
         await self._domain.do("resume", within=None)
+
+    async def _refuse_unreplicated_disk(self, defined: Element) -> None:
+        """Refuse a disk that is this node's copy of a volume: its writes would reach no other."""
+        if self._site is None or self._site.cluster is None:
+            return
+        volumes, node = replicated(self._site.cluster()).values(), self._site.node
+        copies = [volume.members[node].path for volume in volumes if node in volume.members]
+        if path := await asyncio.to_thread(definition.find_disk_on, defined, copies):
+            raise ActionFailed(
+                f"the disk {path} is a copy of a replicated volume, so its writes would not be "
+                f"replicated: give it the volume's `socket` with `virsh edit {self._name}`"
+            )
 
     async def _end(self, action: RunAction) -> Stopped:
         qemu = self._qemu()

@@ -1,5 +1,6 @@
 """What a node lacks for a guest, and how definitions differ, as far as that needs no libvirt."""
 
+import contextlib
 import os
 import random
 
@@ -7,10 +8,14 @@ import pytest
 
 from holdfast.failover_decider.core import differences
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.site import Site
 from holdfast.kinds.vm import comparison, definition, hypervisor, requirements, virsh
+from holdfast.kinds.vm.kind import VmKind
 from holdfast.kinds.vm.requirements import Brought
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local import mounts
 from holdfast.wire.comparisons import Described, Setting, Settings, with_cure
+from tests.unit.shared.config.test_volume_changes import cluster
 
 XML = """<domain type="qemu"><name>my erp</name><uuid>1</uuid><memory>1024</memory>
 <os><type machine="pc-q35-7.2">hvm</type></os><devices>{}</devices></domain>"""
@@ -186,3 +191,13 @@ def test_an_edit_differs_but_not_what_libvirt_fills_in():
     assert "run `holdfast protect 'my erp'` on the owner" in with_cure("erp", said)
     said, _ = differs(XML.format(NBD.format("erp") + ISO.format("/a", "")), plain)
     assert "<disk> sda of the domain my erp (missing on beta)" in said
+
+
+@pytest.mark.parametrize(("disk", "refused"), [("link", True), ("copy", True), ("other", False)])
+async def test_a_guest_is_not_started_on_the_file_of_a_copy(tmp_path, disk, refused):
+    (tmp_path / "link").symlink_to("copy")
+    file = cluster("/srv/data.raw", str(tmp_path / "copy"))
+    site = Site("alpha", "boot", tmp_path, None, None, None, {}, cluster=lambda: file)
+    defined = definition.parse(XML.format(FILE.format("", tmp_path / disk)))
+    with pytest.raises(ActionFailed) if refused else contextlib.nullcontext():
+        await VmKind(VmResource(domain="erp"), site)._refuse_unreplicated_disk(defined)

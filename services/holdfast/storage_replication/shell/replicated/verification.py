@@ -193,7 +193,7 @@ class Verification:
         record, now = self._agent.record, clock.monotonic()
         if state is None or client is None or record is None or state.role != "primary":
             return
-        every = differences.period(record, self._agent.copy.config.verify_every)
+        every = differences.period(self._agent.copy.config.verify_every)
         resyncs = any(member.resync for member in state.members.values())
         free = not (resyncs or self._node_busy()) and now >= self._not_before
         if free and state.streaming and differences.due(record, every, clock.wall_time()):
