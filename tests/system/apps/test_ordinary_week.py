@@ -65,9 +65,11 @@ class Page(http.server.BaseHTTPRequestHandler):
         self.send_response(502 if os.path.exists(f"/run/gone-{port}") else 200)
         self.end_headers()
 socketserver.TCPServer.allow_reuse_address = True
+datagrams = socketserver.UDPServer(("", port), Datagrams)
+datagrams.socket.setsockopt(0, 8, 1)  # IP_PKTINFO, as on a server for several addresses
 for server in (
     socketserver.ThreadingTCPServer(("", port), Lines),
-    socketserver.UDPServer(("", port), Datagrams),
+    datagrams,
     *(http.server.ThreadingHTTPServer(("", port + more), Page) for more in (1, 2)),
 ): threading.Thread(target=server.serve_forever).start()
 END
