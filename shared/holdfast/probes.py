@@ -171,6 +171,8 @@ class ProbeName(StrEnum):
         "The node's instance of the service that a group `follows` works.")
     LOCAL_DATA = ("local-data", "application", "recovery", _RISK,
         "A group's units and guests keep no data on the node's own disks.")
+    JOBS = ("jobs", "application", "recovery", _RISK,
+        "No timer or cron job of the node would use a group's data while that is on another node.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
         "A standby's packages, units, images, domains and configuration are like the owner's.")
     REHEARSAL = ("rehearsal", "application", "recovery", _REHEARSAL,

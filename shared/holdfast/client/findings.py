@@ -302,7 +302,7 @@ def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterato
     for text in group.differing.values():
         yield Finding(f"group {group.group}: {with_cure(group.group, text)}", wrong=False)
     if group.jobs:
-        yield Finding(f"group {group.group}: {group.jobs}", wrong=False)
+        yield Finding(f"group {group.group}: {group.jobs}")
     for text in group.failed_starts.values():
         yield Finding(f"group {group.group}: {text}", wrong=False)
     for text in kills(group):

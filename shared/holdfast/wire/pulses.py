@@ -153,7 +153,7 @@ class GroupReport(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     ] = {}
     """By resource, the data that would stay on the node."""
     jobs: Reason = ""
-    """On the owner: the timers and cron jobs of the group's units that do not follow the group."""
+    """The node's timers and cron jobs that use the group's data, and do not follow it."""
     differs: Reason | msgspec.UnsetType | None = msgspec.UNSET
     """How the node has come to differ from the owner, as the leader told it. None: it waits for a
     comparison. Unset: it has nothing to compare, or is of an earlier version."""

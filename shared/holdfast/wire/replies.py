@@ -98,7 +98,7 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     differing: dict[Name, Prose] = {}
     """By standby, how its setup has come to differ from the owner's."""
     jobs: Prose = ""
-    """The timers and cron jobs on the owner that belong to the group, and do not follow it."""
+    """A timer or cron job of one of its nodes that uses its data, and does not follow it."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
     failed_starts: dict[Name, Prose] = {}

@@ -22,6 +22,8 @@ from holdfast.wire.message import Message
 
 MOST = 64
 """Ports, and paths, of one service."""
+MOST_JOBS = 3
+"""Jobs that one node names in a survey."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -30,6 +32,15 @@ class Endpoint(msgspec.Struct, frozen=True):
     address: Annotated[str, Meta(max_length=255)]
     port: Port
     protocol: Literal["tcp", "udp"]
+
+
+class JobSearch(msgspec.Struct, frozen=True, kw_only=True):
+    """Asks for the timers and cron jobs that use these folders, and do not follow these units."""
+
+    units: Annotated[list[str], Meta(max_length=MOST)]
+    folders: Annotated[list[str], Meta(max_length=MOST)]
+    leave: Annotated[list[str], Meta(max_length=MOST)] | None
+    """The files of the jobs that are accepted. None: the group cannot store any."""
 
 
 class Proposal(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +66,8 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     """Of a `vm`. `moving` then also has the image files that would be copied onto volumes."""
     reach: Annotated[list[Endpoint], Meta(max_length=MOST)] = []
     """If there are any, the node only tries these, as a client would."""
+    jobs: JobSearch | None = None
+    """If it is given, the node answers only this."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -117,6 +130,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """If the proposal has `guest`."""
     answers_from: list[str] = []
     """For each of the proposal's `reach`, the address that has answered; empty if none has."""
+    jobs: Annotated[list[Reason], Meta(max_length=MOST_JOBS)] = []
+    """A sentence for each job that the proposal's `jobs` finds."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

@@ -110,7 +110,8 @@ async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int
     if encryption.is_exposed(where.cluster, bus):
         found.append(Finding(f"{encryption.PROBLEM}: {encryption.REMEDY}"))
     lost = any(node.state == "dead" for node in reply.nodes)
-    lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
+    lasting = any(one.command for one in found)
+    lasting |= any(one.local_data or one.jobs for one in reply.groups)
     passing = any(one.wrong for one in found) and not lost and not lasting
     if passing and await is_starting(bus, where.cluster):
         found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))

@@ -12,7 +12,7 @@ import msgspec
 
 from holdfast import structs
 from holdfast.config import ClusterFile
-from holdfast.console.protect import accounting, data_plan, folders, preflight
+from holdfast.console.protect import accounting, data_plan, folders, preflight, timers
 from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.draft import Found, with_keys
 from holdfast.console.protect.mover import Mover
@@ -37,7 +37,11 @@ class Addition:
 
 
 async def propose(
-    change: GroupChange, cluster: ClusterFile, found: Found, paths: Sequence[str]
+    change: GroupChange,
+    cluster: ClusterFile,
+    found: Found,
+    paths: Sequence[str],
+    leave: Sequence[str],
 ) -> Addition:
     """Changes nothing. Raises HoldfastError."""
     anew = f"run `holdfast unprotect {change.group}` first"
@@ -76,6 +80,19 @@ async def propose(
             problems.append(f"{node}: {answer.unable or preflight.TOO_OLD}")
         else:
             problems += [f"{node}: {why}" for why in answer.details.lacks]
+    group = cluster.groups[change.group]
+    _, config = preflight.resource_of(group, found.service)
+    members = list(group.resources.values())
+    left = [*leave, *(path for one in members for path in may_stay(one))]
+    owner_first = list(dict.fromkeys([await change.owner(), *nodes]))
+    problems += await timers.refusals(
+        change.bus,
+        found,
+        owner_first,
+        list(measured.used),
+        left if needs_its_data(config) else None,
+        members,
+    )
     downtime = data_plan.downtime(measured, found.restart_takes)
     return Addition(used=measured.used, section=section, downtime=downtime, problems=problems)
 

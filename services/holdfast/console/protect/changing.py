@@ -23,6 +23,7 @@ from holdfast.wire import GroupRequest, GroupStatus, StatusReply
 ASK_AGAIN = 2.0
 REFUSED_FOR = 10.0
 """Seconds after which a refusal is final: the nodes' reports lag behind the step before."""
+OWNER_KNOWN_WITHIN = 10.0
 STORE_TRIES = 6
 AGAIN = "run the same command again"
 Action = Literal["start", "stop", "switchover"]
@@ -111,6 +112,13 @@ class GroupChange:
 
         status = await status_where(self.bus, lambda one: bool(matching(one)), timeout)
         return matching(status)[0] if status else None
+
+    async def owner(self) -> str:
+        """Return the node that runs the group. Raises HoldfastError."""
+        group = await self.until(lambda group: group.runs, OWNER_KNOWN_WITHIN)
+        if group is None or group.owner is None:
+            raise self.failed("it does not run")
+        return group.owner
 
     def failed(self, problem: str) -> HoldfastError:
         """The error about the group, with the way to resume."""

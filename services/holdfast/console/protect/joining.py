@@ -11,8 +11,6 @@ from holdfast.console.protect.processes import below
 from holdfast.console.protect.surveying import survey
 from holdfast.kinds.section import Check
 
-OWNER_KNOWN_WITHIN = 10.0
-
 
 @dataclass(frozen=True, kw_only=True)
 class Joining:
@@ -41,7 +39,7 @@ async def propose(
             problems.append(f"{unit.title} is in the group {other}: a unit has one group")
             continue
         answers = await survey(change.bus, unit, None, nodes)
-        home = await _owner(change)
+        home = await change.owner()
         if answers[home].running != unit.running:
             problems.append(f"the group runs on {home}: run this command there")
             continue
@@ -71,10 +69,3 @@ async def join(change: GroupChange, joining: Joining, leave: Sequence[str], time
     await change.apply(with_members(text, change.group, joining.units, leave), "further units")
     if not await change.until(lambda group: group.runs, timeout):
         raise change.failed("it does not run with the further units")
-
-
-async def _owner(change: GroupChange) -> str:
-    group = await change.until(lambda group: group.runs, OWNER_KNOWN_WITHIN)
-    if group is None or group.owner is None:
-        raise change.failed("it does not run")
-    return group.owner

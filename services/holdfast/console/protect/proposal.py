@@ -80,8 +80,6 @@ class Proposed:
     """Of a move that has not begun."""
     staying: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
-    jobs: list[str] = field(default_factory=list)
-    """The warnings that are about timers and cron jobs."""
 
 
 async def propose(
@@ -293,8 +291,11 @@ async def _accounted(
     ]
     accepted = options.local_data or len(draft.nodes) == 1
     problems += [] if accepted else account.undecided
-    jobs = await timers.left_behind(found, following, options.leave) if len(draft.nodes) > 1 else []
-    warnings = [*account.undecided * accepted, *jobs]
+    # Without --move-data, this also names the jobs that the next attempt would be refused for.
+    local = [] if options.local_data else [path for path in found.written if path not in shared]
+    leave = None if draft.local_data is True else options.leave
+    problems += await timers.refusals(bus, found, draft.nodes, moved or local, leave)
+    warnings = account.undecided * accepted
     if following:
         aliases = await asyncio.to_thread(accounting.aliases, found, following, options.leave)
         aliases = dict(islice(aliases.items(), MOST))
@@ -309,9 +310,7 @@ async def _accounted(
             warnings += proposed.measured.warnings
         proposed = replace(proposed, answers=answers)
     problems = [*proposed.problems, *problems]
-    return replace(
-        proposed, problems=problems, staying=account.staying, warnings=warnings, jobs=jobs
-    )
+    return replace(proposed, problems=problems, staying=account.staying, warnings=warnings)
 
 
 def _data_proposal(proposed: Proposed, following: list[str], aliases: dict[str, str]) -> Proposal:

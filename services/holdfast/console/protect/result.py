@@ -29,13 +29,8 @@ EVERY = "7d"
 TRY_WITHIN = 20.0
 
 
-async def conclude(
-    takeover: Takeover, moved: Sequence[str], originals: str, jobs: Sequence[str] = ()
-) -> None:
-    """Say only what the nodes confirm. `originals` names what is kept of the `moved` paths.
-
-    `jobs` has a sentence for each timer and cron job that does not follow the group.
-    """
+async def conclude(takeover: Takeover, moved: Sequence[str], originals: str) -> None:
+    """Say only what the nodes confirm. `originals` names what is kept of the `moved` paths."""
     console, draft, group = takeover.console, takeover.draft, takeover.group
     home, *others = draft.nodes
     answers = await survey(takeover.bus, draft.found, None, draft.nodes)
@@ -60,7 +55,6 @@ async def conclude(
     for line in (
         *tried.lines(moves=draft.address is not None),
         *summary(draft, cluster, moved, originals),
-        *(f"! {job}" for job in jobs),
     ):
         console.print(printable(line))
     for one in rehearsed:

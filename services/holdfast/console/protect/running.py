@@ -86,7 +86,7 @@ class Run:
             moved = [*moved, *more]
         checks = await further_checks.identify(takeover, draft.found.members)
         takeover.draft = replace(takeover.draft, checks=checks)
-        await conclude(takeover, moved, _name_originals(moved), proposed.jobs)
+        await conclude(takeover, moved, _name_originals(moved))
         return 0
 
     async def _bring(self, takeover: Takeover, folders: list[str]) -> bool:
@@ -143,7 +143,7 @@ class Run:
         new = await joining.propose(change, cluster, found, leave, moves=paths is not None)
         if paths is not None and (not leave or paths or new.data):
             wanted = [path for path in (*paths, *new.data) if path not in leave]
-            plan = await addition.propose(change, cluster, found, wanted)
+            plan = await addition.propose(change, cluster, found, wanted, leave)
         _, config = preflight.resource_of(cluster.groups[change.group], found.service)
         leave = [path for path in leave if path not in may_stay(config)]
         for unit, _ in new.units:

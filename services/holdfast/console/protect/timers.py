@@ -1,5 +1,6 @@
-"""Lets a service's timers join its group, and names the jobs that would stay behind."""
+"""Lets a service's timers join its group, and refuses the jobs that would find no data."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -7,13 +8,15 @@ from holdfast.bus.bus import Bus
 from holdfast.config import ClusterFile
 from holdfast.console.protect import accounting, preflight
 from holdfast.console.protect.draft import Found
-from holdfast.console.protect.processes import below
-from holdfast.console.protect.surveying import survey
+from holdfast.console.protect.surveying import ask, survey
 from holdfast.console.protect.units import find_unit
+from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.systemd.jobs import Belonging, jobs_of
+from holdfast.kinds.section import ResourceSection
+from holdfast.kinds.systemd import jobs
+from holdfast.kinds.systemd.scripts import Service
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import written
+from holdfast.wire.surveys import MOST, JobSearch, Proposal
 
 
 async def joined(
@@ -23,29 +26,58 @@ async def joined(
     if not isinstance(found.service, SystemdResource) or found.contained:
         return found
     own, timers = preflight.group_with(cluster, found.service), []
+    service = Service(units=_units(found), folders=[*found.written, *found.idle])
     try:
-        for job, _ in await _jobs(found, found.idle, leave):
-            timer = await find_unit(job.timer) if job.timer else None
+        for name in await jobs.timers_of(service, accounting.owners(found, [], []).users, leave):
+            timer = await find_unit(name)
             # A resumed takeover keeps the timers that it began with.
             if timer and preflight.group_with(cluster, timer.service) == own:
                 answers = await survey(bus, timer, None, nodes)
                 if not any(answer.unable for answer in answers.values()):
                     timers.append(timer)
     except ActionFailed:
-        return found  # `left_behind` says so
+        return found  # `refusals` says so
     return replace(found, companions=[*found.companions, *timers])
 
 
-async def left_behind(found: Found, folders: Sequence[str], leave: Sequence[str]) -> list[str]:
-    """Return a sentence for each timer and cron job that would not follow the service's group."""
+async def refusals(
+    bus: Bus,
+    found: Found,
+    nodes: Sequence[str],
+    folders: Sequence[str],
+    leave: Sequence[str] | None,
+    members: Sequence[ResourceSection] = (),
+) -> list[str]:
+    """Return a sentence for each job of the nodes that uses the folders, and would not follow them.
+
+    The first node is this host. `leave` is None if the group cannot store that option. `members`
+    are the resources that the group has already. Raises HoldfastError.
+    """
+    if len(nodes) < 2 or not folders:
+        return []
+    units, may_stay = _units(found, members), leave is not None
     try:
-        return [job.advice(found.title) for job in await _jobs(found, folders, leave)]
-    except ActionFailed as error:
-        return [f"its timers and cron jobs are not known: {error}"]
+        here = await jobs.stranded(Service(units=units, folders=folders), leave or ())
+    except (ActionFailed, OSError) as error:
+        problem = f"its timers and cron jobs cannot be read: {error}"
+        raise HoldfastError(problem, place=found.title, cure="correct that first") from error
+    search = JobSearch(
+        units=units[:MOST],
+        folders=list(folders)[:MOST],
+        leave=None if leave is None else list(leave)[:MOST],
+    )
+    answers = await ask(bus, Proposal(service=found.service, jobs=search), list(nodes[1:]))
+    places = defaultdict[str, list[str]](list)
+    for one in here:
+        places[one.advice(next(iter(units), ""), may_stay=may_stay)].append(nodes[0])
+    for node, answer in answers.items():
+        for sentence in answer.jobs:
+            places[sentence].append(node)
+    return [f"{', '.join(where)}: {sentence}" for sentence, where in places.items()]
 
 
-async def _jobs(found: Found, folders: Sequence[str], leave: Sequence[str]) -> list[Belonging]:
-    sections = [one.service for one in found.members if isinstance(one.service, SystemdResource)]
-    units = [name for section in sections for name in (section.name, *(section.triggers or ()))]
-    data = [path for path in (*found.written, *folders) if not below(path, written.CACHES)]
-    return await jobs_of(units, list(accounting.owners(found, [], []).users), data, leave)
+def _units(found: Found, members: Sequence[ResourceSection] = ()) -> list[str]:
+    """Return the units that follow the group, the service's own first."""
+    sections = [found.service, *(one.service for one in found.companions), *members]
+    units = (one for one in sections if isinstance(one, SystemdResource))
+    return list(dict.fromkeys(name for one in units for name in (one.name, *(one.triggers or ()))))

@@ -173,6 +173,7 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
+        obstacles += filter(None, [report.jobs])
         if report.instance and report.instance.problem and not unable:
             obstacles.append(report.instance.problem)
     not_live = SILENT if preflight_reply is UNANSWERED else preflight_reply.not_live or ""

@@ -310,7 +310,7 @@ def _group(state: State, view: GroupView, now: float, blocked: str) -> GroupStat
         stranded=stranded,
         blocked=blocked,
         differing=_differing(state, view.group, now),
-        jobs=report.jobs if report else "",
+        jobs=_jobs(state, view.group, now),
         kills={
             name: there.kill
             for name, node in state.nodes.items()
@@ -371,6 +371,11 @@ def _local_data(
         elif alive(state, state.nodes[name], now):
             found |= report.local_data
     return found | left, stranded
+
+
+def _jobs(state: State, group: str, now: float) -> str:
+    reports = (view.report(group) for view in state.nodes.values() if alive(state, view, now))
+    return next((one.jobs for one in reports if one and one.jobs), "")
 
 
 def _since(record: OwnershipRecord) -> str:

@@ -21,7 +21,12 @@ UNSURE = 120.0
 """A probe that cannot tell, which passes while a group is set up."""
 REBOOT = 600.0
 """A host or a service that was stopped in order."""
-_OF_A_GROUP_ON_A_NODE = (*OF_A_STANDBY, ProbeName.LOCAL_DATA, ProbeName.SERVER_ERRORS)
+_OF_A_GROUP_ON_A_NODE = (
+    *OF_A_STANDBY,
+    ProbeName.LOCAL_DATA,
+    ProbeName.JOBS,
+    ProbeName.SERVER_ERRORS,
+)
 
 
 def host(step: Step, data: NodeState) -> None:
@@ -110,7 +115,7 @@ def group(step: Step, data: GroupState) -> None:
         step.known.moves.pop(data.group, None)
     serves_on = data.node if data.state == "active" else None
     for fault in list(step.known.faults()):
-        if fault.kind != "signal" or fault.group != data.group:
+        if fault.kind != "signal" or fault.group != data.group or fault.probe == ProbeName.JOBS:
             continue
         if fault.probe == ProbeName.LOCAL_DATA:
             continue  # the data stays on that node, which reports when that is settled

@@ -1,4 +1,4 @@
-"""Reads the entries of a crontab. Pure."""
+"""Reads the entries of a crontab or an anacrontab. Pure."""
 
 import re
 from collections.abc import Iterator
@@ -7,6 +7,8 @@ from typing import NamedTuple
 _SCHEDULE = r"[ \t]*(?:-?@[a-z]+|-?[\d*~][^ \t]*(?:[ \t]+[^ \t]+){4})[ \t]+"
 _OF_A_USER = re.compile(_SCHEDULE + r"(?P<command>[^ \t].*)")
 _OF_THE_SYSTEM = re.compile(_SCHEDULE + r"(?P<user>[^ \t]+)[ \t]+(?P<command>[^ \t].*)")
+_OF_ANACRON = re.compile(r"[ \t]*(?:\d+|@[a-z]+)[ \t]+\d+[ \t]+[^ \t]+[ \t]+(?P<command>[^ \t].*)")
+_VARIABLE = re.compile(r"(?m)^[ \t]*(\w+)[ \t]*=(.*)")
 
 
 class Entry(NamedTuple):
@@ -26,3 +28,15 @@ def entries(text: str, owner: str | None) -> Iterator[Entry]:
     for number, line in enumerate(text.split("\n"), 1):
         if found := pattern.fullmatch(line):
             yield Entry(number, found["user"] if owner is None else owner, found["command"])
+
+
+def anacron_entries(text: str) -> Iterator[Entry]:
+    """Yield the jobs of an anacrontab, which all run as root."""
+    for number, line in enumerate(text.split("\n"), 1):
+        if found := _OF_ANACRON.fullmatch(line):
+            yield Entry(number, "root", found["command"])
+
+
+def variables(text: str) -> dict[str, str]:
+    """Return the environment that a table gives its jobs."""
+    return {name: value.strip(" \t'\"") for name, value in _VARIABLE.findall(text)}

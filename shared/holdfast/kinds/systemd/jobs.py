@@ -1,154 +1,108 @@
-"""Finds the timers and cron jobs of this host that belong to a service."""
+"""Finds the jobs of this host that would run against a service's empty folder on a standby."""
 
 import asyncio
-import contextlib
-import os
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from holdfast.kinds.systemd import crontabs, packages
-from holdfast.kinds.systemd.manager import booted, manager
-from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.systemd import packages, schedules
+from holdfast.kinds.systemd.manager import booted
+from holdfast.kinds.systemd.schedules import Job
+from holdfast.kinds.systemd.scripts import Service, Shell, Use
+from holdfast.local import image, mounts
 from holdfast.local.file_trees import is_below
 
-MOST_BYTES, MOST_SCRIPTS = 1 << 18, 8
-_PERIODS = ("hourly", "daily", "weekly", "monthly", "yearly")
-_SPOOLS = ("var/spool/cron/crontabs", "var/spool/cron/tabs", "var/spool/cron")
-_IGNORED = re.compile(r"\..*|.*(~|\.(dpkg|ucf)-\w+|\.rpm\w+)")
-_RUNS = ("ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost")
-_NAMES = (*_RUNS, "Wants", "Requires", "Requisite", "BindsTo", "PartOf", "WorkingDirectory")
 
-
-@dataclass(frozen=True, slots=True)
-class Job:
-    """A timer or a cron job. `text` is what the job runs, which may hold a password."""
-
-    title: str
-    file: str
-    user: str
-    text: str
-    timer: str = ""
-    """The timer's unit; empty for a cron job."""
-
-
-class Belonging(NamedTuple):
-    """A job of a service, and the phrase that says why it is taken for one."""
+class Stranded(NamedTuple):
+    """A job that uses data, and does not follow that data to another node."""
 
     job: Job
-    phrase: str
+    use: Use
 
-    def advice(self, unit: str) -> str:
-        """Return the sentence about a job that does not follow the group of `unit`."""
-        protect = f"holdfast protect {shlex.quote(unit)}"
-        if self.job.timer:
-            cure = f"install it on every node, and run `{protect} --with {self.job.timer}`"
+    def advice(self, unit: str, *, protect: str = "", may_stay: bool = True) -> str:
+        """Return the finding with its remedies.
+
+        `unit` is empty for a service without one. `protect` is the command that takes the options,
+        unless the operator is typing it. Without `may_stay`, the group cannot store `--leave`.
+        """
+        job, folder = self.job, self.use.folder
+        guard = f"systemctl -q is-active {unit}" if unit else f"mountpoint -q {shlex.quote(folder)}"
+
+        def give(option: str, value: str) -> str:
+            # Without backticks, a refusal does not offer the option as the one to take.
+            words = f"{option} {shlex.quote(value)}"
+            return f"run `{protect} {words}`" if protect else f"give {words}"
+
+        if self.use.among_others:
+            remedy = "give it --exclude for that folder, and copy the folder in a job of its own"
+        elif job.timer and unit:
+            remedy = f"install it on every node, start it on the owner, {give('--with', job.timer)}"
+        elif job.title.startswith("the timer"):
+            remedy = f"add `ExecCondition={guard}` to its service"
         else:
-            cure = f"on every node, begin its command with `systemctl -q is-active {unit} &&`"
-        accept = f"`--leave {shlex.quote(self.job.file)}` accepts it"
-        return f"{self.phrase}, and does not follow the group: {cure}; {accept}"
+            remedy = f"begin its command with `{guard} || exit 0;`"
+        accept = f"; if it does no harm there, {give('--leave', job.file)}" if may_stay else ""
+        return f"{job.title} uses {folder}, which has no data on a standby: {remedy}{accept}"
 
 
-async def jobs_of(
-    units: list[str], users: list[str], paths: list[str], leave: Sequence[str]
-) -> list[Belonging]:
-    """Return the jobs of the service with these units, users and data folders.
+async def stranded(service: Service, leave: Sequence[str]) -> list[Stranded]:
+    """Return the jobs that use the service's folders, unless their files lie in `leave`.
 
-    A job whose file lies in `leave` is left out. Raises ActionFailed if systemd or the package
-    manager does not answer.
+    Raises ActionFailed if systemd or the package manager does not answer, and OSError.
     """
-    services = [SystemdResource(unit=one) for one in units]
-    names = [one.name for one in services]
-    jobs = await _timers(besides=names) if booted() else []
-    jobs += await asyncio.to_thread(cron_jobs, Path("/"))
-    installed = await packages.contents(await packages.owning(one.file for one in jobs))
-    undecided = [job for job in jobs if not is_below(job.file, leave)]
-    return list(belonging(undecided, names, users, paths, installed))
+    if not service.folders:
+        return []
+    jobs = await schedules.timers(besides=service.units) if booted() else []
+    jobs += await asyncio.to_thread(list, schedules.in_files(Path(image.host_root() or "/")))
+    return await using([job for job in jobs if not is_below(job.file, leave)], service)
 
 
-def belonging(
-    jobs: Sequence[Job],
-    units: Sequence[str],
-    users: Collection[str],
-    paths: Sequence[str],
-    installed: Collection[str],
-) -> Iterator[Belonging]:
-    """Yield the jobs that belong to the service. `installed`: the files that packages own. Pure."""
-    packaged = {file.removeprefix("/usr") for file in installed}
-    for job in jobs:
-        unit = next((one for one in units if _names(job.text, one.removesuffix(".service"))), "")
-        if unit and _names(job.text, "is-active"):
-            continue  # the job has the condition that makes it follow the service
-        if job.user == "root" and job.file.removeprefix("/usr") in packaged:
-            unit = ""  # the distribution's housekeeping is right on every node
-        if named := next((one for one in paths if _names(job.text, one)), unit):
-            yield Belonging(job, f"{job.title} names {named}")
-        elif job.user in users and job.user != "root":
-            yield Belonging(job, f"{job.title} runs as {job.user}")
+async def using(jobs: Sequence[Job], service: Service) -> list[Stranded]:
+    """Return those of the jobs that use the service's folders. Raises as `stranded`."""
 
+    def read() -> list[tuple[Job, set[Use]]]:
+        avoided = mounts.with_shared_storage(service.folders)
+        return [(job, _uses(job, service, avoided)) for job in jobs]
 
-def _names(text: str, name: str) -> bool:
-    return bool(re.search(rf"(?<![\w@.-]){re.escape(name)}(?![\w@-])", text))
-
-
-async def _timers(besides: Collection[str]) -> list[Job]:
-    found = []
-    async with manager() as systemd:
-        for name in sorted(set(await systemd.loaded("*.timer")) - set(besides)):
-            timer = await systemd.properties(name)
-            if timer["ActiveState"] == "active" or timer["UnitFileState"].startswith("enabled"):
-                found.append((timer, await systemd.properties(timer["Unit"])))
-    return [await asyncio.to_thread(_timer_job, *one) for one in found]
-
-
-def _timer_job(timer: Mapping[str, Any], started: Mapping[str, Any]) -> Job:
-    text = " ".join([started["Id"], *(repr(started.get(key, "")) for key in _NAMES)])
-    user = started.get("User") or "root"
-    name, runs = timer["Id"], _with_scripts(Path("/"), text)
-    return Job(f"the timer {name}", timer["FragmentPath"], user, runs, name)
-
-
-def cron_jobs(root: Path) -> list[Job]:
-    """Of the system's crontabs, the users' crontabs, and /etc/cron.daily and its like."""
-    tables: list[tuple[Path, str | None]] = [(root / "etc/crontab", None)]
-    tables += [(file, None) for file in _listed(root / "etc/cron.d")]
-    tables += [(file, file.name) for spool in _SPOOLS for file in _listed(root / spool)]
-    found = []
-    for file, owner in tables:
-        name = f"/{file.relative_to(root)}"
-        for line, user, command in crontabs.entries(_text(file), owner):
-            title = f"the cron job in line {line} of {name}"
-            found.append(Job(title, name, user, _with_scripts(root, command)))
-    for file in (one for period in _PERIODS for one in _listed(root / f"etc/cron.{period}")):
-        if os.access(file, os.X_OK):
-            name = f"/{file.relative_to(root)}"
-            found.append(Job(f"the cron job {name}", name, "root", _code(_text(file))))
+    candidates, found = await asyncio.to_thread(read), []
+    stock = await packages.unchanged({use.file for _, uses in candidates for use in uses})
+    for job, uses in candidates:
+        # A package's housekeeping is right on every node, but its backup is not.
+        harmful = [u for u in uses if u.file not in stock or (u.copies and not u.among_others)]
+        if harmful:
+            found.append(Stranded(job, min(harmful, key=lambda use: (use.among_others, use))))
     return found
 
 
-def _with_scripts(root: Path, command: str) -> str:
-    """The command, and the scripts that it names."""
-    named = list(dict.fromkeys(re.findall(r"(?<![\w.])/([\w@.+/-]+)", command)))[:MOST_SCRIPTS]
-    texts = (_text(root / path.lstrip("/")) for path in named)
-    return "\n".join([command, *(_code(text) for text in texts if text.startswith("#!"))])
+async def timers_of(service: Service, users: Collection[str], leave: Sequence[str]) -> list[str]:
+    """Return the timers that belong into the service's group. Raises as `stranded`."""
+    timers = await schedules.timers(besides=service.units)
+    timers = [job for job in timers if not is_below(job.file, leave) and not _asks(job, service)]
+    uses = {one.job.timer: one.use for one in await using(timers, service)}
+    names = "|".join(re.escape(unit.removesuffix(".service")) for unit in service.units)
+    mention = re.compile(rf"(?<![\w@.-])({names})(?![\w@-])")
+    naming = [job for job in timers if mention.search(f"{job.related} {job.script}")]
+    stock = await packages.unchanged([job.file for job in naming if job.user == "root"])
+
+    def belongs(job: Job) -> bool:
+        if job.timer in uses:
+            return not uses[job.timer].among_others  # each host needs the backup of its own files
+        return (job in naming and job.file not in stock) or job.user in {*users} - {"root"}
+
+    return [job.timer for job in timers if belongs(job)]
 
 
-def _code(script: str) -> str:
-    return "\n".join(line for line in script.split("\n") if not line.lstrip().startswith("#"))
+def _asks(job: Job, service: Service) -> bool:
+    """Return whether a job follows the service by a condition of its own."""
+    names = (unit.removesuffix(".service") for unit in service.units)
+    return "is-active" in job.script and any(name in job.script for name in names)
 
 
-def _listed(folder: Path) -> list[Path]:
-    with contextlib.suppress(OSError):
-        return sorted(one for one in folder.iterdir() if not _IGNORED.fullmatch(one.name))
-    return []
-
-
-def _text(file: Path) -> str:
-    with contextlib.suppress(OSError):
-        if file.is_file() and file.stat().st_size:  # a file of /proc has no size, and may block
-            with file.open("rb") as opened:
-                return opened.read(MOST_BYTES).decode(errors="replace")
-    return ""
+def _uses(job: Job, service: Service, avoided: Sequence[str]) -> set[Use]:
+    variables = {"HOME": schedules.home_of(job.user), **job.variables}
+    shell = Shell(
+        service=service, avoided=avoided, directory=variables["HOME"], variables=variables
+    )
+    return set(shell.uses(job.script, job.source))

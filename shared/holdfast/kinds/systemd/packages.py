@@ -4,7 +4,7 @@ import contextlib
 import fcntl
 import os
 import struct
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from holdfast.clock import changed_within
 from holdfast.kinds.base import ActionFailed
@@ -24,6 +24,7 @@ if [ -s "$root/var/lib/dpkg/status" ]; then
     case $question in
     owners) ask -S "$@" | sed -n '/^[^ ]*: \\//s/:.*//p' ;;
     files) ask -L "$@" ;;
+    changed) nice dpkg --root="${root:-/}" --verify "$@" | sed -n 's,^..5[^/]*/,/,p' ;;
     versions) ask -W -f '${db:Status-Status} ${Package} ${Version}\\n' "$@" |
         sed -En '/^(not-installed|config-files) /!s/^[^ ]* //p' ;;
     esac
@@ -32,6 +33,7 @@ elif command -v rpm >/dev/null; then
     case $question in
     owners) ask -qf --qf '%{NAME}\\n' "$@" | grep -v ' ' ;;
     files) ask -ql "$@" ;;
+    changed) ask -V --noscripts --nodeps "$@" | sed -n 's,^..5[^/]*/,/,p' ;;
     versions) ask -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\\n' "$@" ;;
     esac
 fi
@@ -48,6 +50,14 @@ async def owning(files: Iterable[str]) -> list[str]:
 async def contents(packages: Iterable[str]) -> list[str]:
     """The files and folders that these packages installed. Raises ActionFailed."""
     return [line for line in await _ask("files", list(packages)) if line.startswith("/")]
+
+
+async def unchanged(files: Collection[str]) -> set[str]:
+    """Return the files that still are as a package installed them. Raises ActionFailed."""
+    owners = await owning(files)
+    intact = set(await contents(owners)) - set(await _ask("changed", owners))
+    short = {file.removeprefix("/usr") for file in intact}
+    return {file for file in files if file.removeprefix("/usr") in short}
 
 
 async def versions(patterns: Iterable[str]) -> dict[str, str]:

@@ -1,41 +1,93 @@
-"""Finds the timers and cron jobs on a group's owner that would not follow the group."""
+"""Watches for the timers and cron jobs of this node that would find a group's folders empty."""
 
 import asyncio
 import contextlib
-import pwd
+import shlex
+from collections.abc import Callable
+from pathlib import Path
 
+from holdfast import clock
+from holdfast.kinds.adoptable import needs_its_data
+from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local import image
 from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.strays import mount_points
 from holdfast.recovery.shell.readiness import reader, reading
+from holdfast.wire.surveys import MOST_JOBS, JobSearch
 
-LONGEST = 320
+LONGEST = 480
 """Characters: the pulse of 64 groups must fit one message."""
+SEARCH_EVERY, SEARCH_WITHIN = 900.0, 10.0
+"""Seconds. A change of the schedules, or a job that was found, makes each poll search."""
 
 
-async def left_behind(plan: GroupPlan) -> str:
-    """Return a sentence about the first such job; empty if there is none. Raises ActionFailed."""
-    # Recovery also runs without the extra `host`.
-    from holdfast.kinds.systemd import family, jobs
+class Jobs:
+    """The finding of one group. `changed` is called when it changes."""
 
-    resources = (plan.resources[name] for name in plan.startable)
-    sections = [section for section in resources if isinstance(section, SystemdResource)]
-    if plan.moving is None or not sections:
-        return ""
-    cgroups = [cgroup for section in sections for cgroup in await family.of_daemons(section.name)]
-    users = await asyncio.to_thread(_users, {pid for cgroup in cgroups for pid in cgroup.pids()})
-    units = [name for section in sections for name in (section.name, *(section.triggers or ()))]
-    found = await jobs.jobs_of(units, users, list(plan.moving), reader.own_paths(plan))
-    if not found:
-        return ""
-    more = f" (and {len(found) - 1} more)" if len(found) > 1 else ""
-    return reading.printable(found[0].advice(sections[0].name))[:LONGEST] + more
+    def __init__(self, plan: GroupPlan, changed: Callable[[], None]) -> None:
+        self._plan, self._changed = plan, changed
+        self._folders = mount_points(plan, *plan.startable) if plan.moving else []
+        self._due, self._change_times = 0.0, list[int]()
+        self.found: str | None = None if self._folders else ""
+        """A sentence about the first such job. It is None until a search has ended."""
+
+    async def refresh(self, *, now: bool = False) -> None:
+        """Search if that is due. If the search fails, the last finding stands."""
+        if not self._folders:
+            return
+        with contextlib.suppress(ActionFailed, ImportError, OSError):
+            # Recovery also runs without the extra `host`.
+            from holdfast.kinds.systemd import schedules
+
+            async with asyncio.timeout(SEARCH_WITHIN):
+                root = Path(image.host_root() or "/")
+                times = await asyncio.to_thread(schedules.change_times, root)
+                if (
+                    now
+                    or self.found
+                    or times != self._change_times
+                    or clock.monotonic() >= self._due
+                ):
+                    self._due, self._change_times = clock.monotonic() + SEARCH_EVERY, times
+                    before, self.found = self.found, await self._search()
+                    if self.found != before:
+                        self._changed()
+
+    async def _search(self) -> str:
+        from holdfast.kinds.systemd import jobs, scripts
+
+        sections = [self._plan.resources[name] for name in self._plan.startable]
+        units = [one for one in sections if isinstance(one, SystemdResource)]
+        names = [name for one in units for name in (one.name, *(one.triggers or ()))]
+        service = scripts.Service(units=names, folders=self._folders)
+        if not (found := await jobs.stranded(service, reader.own_paths(self._plan))):
+            return ""
+        services = [one for one in sections if isinstance(one, SystemdResource | ContainerResource)]
+        # Further units start before the service, and its timers after it.
+        named = [one for one in services if not _name(one).endswith(".timer")][-1:]
+        advice = found[0].advice(
+            named[0].name if named and isinstance(named[0], SystemdResource) else "",
+            protect=shlex.join(["holdfast", "protect", *map(_name, named)]),
+            may_stay=any(map(needs_its_data, named)),
+        )
+        more = f" (and {len(found) - 1} more)" if len(found) > 1 else ""
+        return reading.printable(f"on {self._plan.node}, {advice}")[:LONGEST] + more
 
 
-def _users(pids: set[int]) -> list[str]:
-    """Return the users of a service, without the people whom a root service only acts for."""
-    uids, names = reading.users_of(pids), []
-    for uid in uids:
-        with contextlib.suppress(KeyError):
-            if uid < 1000 or (0 not in uids and uid < 61_184):
-                names.append(pwd.getpwuid(uid).pw_name)
-    return names
+async def survey(search: JobSearch) -> list[str]:
+    """Return a sentence for each job that a proposed group would strand. Raises ActionFailed."""
+    from holdfast.kinds.systemd import jobs, scripts
+
+    service = scripts.Service(units=search.units, folders=search.folders)
+    found = await jobs.stranded(service, search.leave or ())
+    unit, may_stay = next(iter(search.units), ""), search.leave is not None
+    return [reading.printable(one.advice(unit, may_stay=may_stay)) for one in found[:MOST_JOBS]]
+
+
+def _name(service: SystemdResource | ContainerResource) -> str:
+    """Return the name by which `holdfast protect` finds the service."""
+    if isinstance(service, SystemdResource):
+        return service.name
+    return service.name or service.project or service.compose or ""

@@ -10,7 +10,6 @@ from msgspec import UNSET, UnsetType
 from holdfast import clock
 from holdfast.events import Health
 from holdfast.kinds.adoptable import stays_behind
-from holdfast.kinds.base import ActionFailed
 from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
@@ -31,8 +30,6 @@ POLL_INTERVAL = 60.0
 """Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
 FILES_EVERY = 20.5
 INSPECT_EVERY = 86_400.0
-JOBS_EVERY = 3600.0
-"""Seconds between two searches for jobs. While one is found, each poll searches."""
 BACKGROUND_WITHIN = 6.0
 """Seconds for a check that no move waits for."""
 SEARCH_WITHIN = 15.0
@@ -55,7 +52,7 @@ class Readiness:
         self._obstacle: str | None = None
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
-        self._jobs, self._jobs_at = "", clock.monotonic() + POLL_INTERVAL / 2
+        self._jobs = jobs.Jobs(plan, changed)
         self._of_containers: dict[str, str] = {}
         self._staying, self._of_guests = StayingState(plan), dict[str, str]()
         self._holders = Holders(plan, state, processes)
@@ -68,9 +65,9 @@ class Readiness:
 
     def basis(self) -> object:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
-        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal, self._jobs
+        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal
         data = self.written.found, self.written.known, self._of_containers, self._of_guests
-        return self._state().phase, found, data, self.instance.report
+        return self._state().phase, found, data, self.instance.report, self._jobs.found
 
     @property
     def local_data(self) -> dict[str, str]:
@@ -79,8 +76,8 @@ class Readiness:
 
     @property
     def jobs(self) -> str:
-        """The timers and cron jobs here that do not follow the group, while it runs here."""
-        return self._jobs if self._state().phase == "active" else ""
+        """The timers and cron jobs here that use the group's data, and do not follow it."""
+        return self._jobs.found or ""
 
     @property
     def differs(self) -> str | UnsetType | None:
@@ -108,6 +105,10 @@ class Readiness:
             yield ProbeName.LOCAL_DATA, Health.DEGRADED, stays_behind(group, *written)
         elif self.written.known or self._stopped:
             yield ProbeName.LOCAL_DATA, Health.OK, f"it writes no data to the disks of {node}"
+        if self.jobs:
+            yield ProbeName.JOBS, Health.DEGRADED, self.jobs
+        elif self._jobs.found is not None:
+            yield ProbeName.JOBS, Health.OK, f"no job on {node} would miss its data"
         if self.differs:
             yield ProbeName.SETUP, Health.DEGRADED, with_cure(group, self.differs)
         elif self.differs is not None:
@@ -197,9 +198,8 @@ class Readiness:
         """For `holdfast try`. `idle`: the group runs on no node."""
         if self._state().phase != "active":
             return await self._inspect(idle=idle)
-        reply, _, searched, search = await asyncio.gather(
+        reply, searched, search = await asyncio.gather(
             self._inspect(idle=idle),
-            self._find_jobs(),
             self.written.search_now(SEARCH_WITHIN),
             self._holders.search(SEARCH_WITHIN),
         )
@@ -211,7 +211,9 @@ class Readiness:
 
     async def _inspect(self, *, idle: bool) -> PreflightReply:
         found = await self._ability(BACKGROUND_WITHIN)
-        obstacles, _ = await asyncio.gather(self._obstacles(idle=idle), self._find_stray())
+        obstacles, _, _ = await asyncio.gather(
+            self._obstacles(idle=idle), self._find_stray(), self._jobs.refresh(now=True)
+        )
         obstacles = [*filter(None, [self.stray]), *obstacles]
         if found is None:
             found, obstacles = self.unable, [*obstacles, inspection.too_slow(BACKGROUND_WITHIN)]
@@ -233,10 +235,7 @@ class Readiness:
                     await self._obstacles(idle=False)
             if self._state().phase in ("stopped", "active"):  # a start is not slowed down
                 await self._find_local_data()
-            if self._state().phase != "active":
-                self._jobs_at = clock.monotonic() + POLL_INTERVAL / 2
-            elif self._jobs or clock.monotonic() >= self._jobs_at:
-                await self._find_jobs()
+                await self._jobs.refresh()
         except Exception:  # a kind from another package must not end the polling
             _log.exception("group %s: its readiness is not known", self._plan.group)
 
@@ -292,15 +291,6 @@ class Readiness:
             self._obstacle = "; ".join(found)[:500]
             self._changed()
         return found
-
-    async def _find_jobs(self) -> None:
-        self._jobs_at = clock.monotonic() + JOBS_EVERY
-        with contextlib.suppress(ActionFailed, ImportError, OSError):  # the last finding stands
-            async with asyncio.timeout(SEARCH_WITHIN):
-                found = await jobs.left_behind(self._plan)
-            if found != self._jobs:
-                self._jobs = found
-                self._changed()
 
     async def _find_local_data(self) -> None:
         plan = self._plan
