@@ -87,6 +87,9 @@ class Code(StrEnum):
     UNIT_DATA_STAYS = ("unit_data_stays", _ALWAYS, "^keeps data in ")
     DOMAIN_DIFFERS = ("domain_differs", _ALWAYS,
         r" of the domain (?P<guest>.+?)(?: \(|,| and \d+ more$|$)")
+
+    # An obstacle of `holdfast try` that only says that the node could not tell.
+    UNCHECKED = ("unchecked", _ALWAYS, r"^([\w-]+: )?(could not be checked|nothing was checked)")
     # fmt: on
 
     def applies(self, sent: SentCode, text: str) -> bool:

@@ -1,6 +1,7 @@
 """Finds the files that a service writes on this host, and tells logs and caches from data."""
 
 import contextlib
+import math
 import os
 import re
 import stat
@@ -19,10 +20,10 @@ Nature = Literal["data", "log", "cache"]
 SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
 LOGS = "/var/log"
 CACHES = ("/tmp", "/var/tmp", "/var/cache")  # noqa: S108
-SEARCH_WITHIN = 15.0
-MOST_FOUND = 1000
+SEARCH_WITHIN = 600.0
+MOST_FOUND = 100_000
 _SOFTWARE = ("/boot", "/etc", "/usr/bin", "/usr/include", "/usr/lib", "/usr/share", "/usr/src")
-_NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE))
+_NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE, "/var/spool/cron"))
 _OF_HOLDFAST = re.compile(r"/(var/lib|opt)/holdfast(-\w+)?|.*\.(before-holdfast|holdfast-[\w-]+)")
 DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
 _MEMORY = ("tmpfs", "ramfs", "hugetlbfs")
@@ -74,10 +75,11 @@ class Written:
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """One file for each folder and nature. Without `complete` a limit ended the search."""
+    """One file for each folder and nature."""
 
     files: list[Written]
-    complete: bool
+    stopped_in: str = ""
+    """The folder in which a limit has ended the search; empty if it is complete."""
 
 
 def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
@@ -116,6 +118,12 @@ def is_data(path: str) -> bool:
 def of_holdfast(path: str) -> bool:
     """Whether a path lies in Holdfast's folders, or in an original that a move has left. Pure."""
     return bool(_OF_HOLDFAST.match(path))
+
+
+def is_searched(path: str) -> bool:
+    """Return whether a path lies outside the system's and Holdfast's own folders. Pure."""
+    around_them = any(mounts.within(folder, path) for folder in _SOFTWARE)
+    return not (around_them or _within(path, (*SYSTEM, *_SOFTWARE)) or of_holdfast(path))
 
 
 def exists(path: str) -> bool:
@@ -198,35 +206,39 @@ def working_folder(pid: int) -> tuple[str, str] | None:
     return None
 
 
-def recently(
-    uids: Collection[int],
-    since: float,
-    skip: Sequence[str] = (),
+def search(
+    uids: Collection[int] | None,
+    *,
+    since: float = -math.inf,
+    skip: Collection[str] = (),
     within: float = SEARCH_WITHIN,
     only: Sequence[str] = ("/",),
 ) -> Scan:
-    """The files of these users on local disks that were changed after the time `since`.
+    """Return the files of these users on local disks, or those of all users for None.
 
-    The search covers the folders `only`, without the files and folders `skip`, and takes `within`
-    seconds at most.
+    The search covers what has changed after the time `since` in the folders `only`, without the
+    files and folders `skip`. It takes `within` seconds at most.
     """
-    found = dict[tuple[str, Nature], Written]()
+    found, skip = dict[tuple[str, Nature], Written](), frozenset(skip)
     deadline = clock.monotonic() + within
 
     def enter(path: str, about: os.stat_result) -> bool:
         # This leaves out the containers' files, whose ids belong to other users.
         others = stat.S_IXOTH | (stat.S_IXGRP if about.st_gid else 0)
+        allowed = uids is None or about.st_uid in uids or bool(about.st_mode & others)
         wanted = _within(path, only) or any(mounts.within(one, path) for one in only)
-        return bool(about.st_uid in uids or about.st_mode & others) and wanted and path not in skip
+        return allowed and wanted and path not in skip
 
-    for path, about in walk(enter) if uids else ():
+    for path, about in walk(enter) if only and (uids is None or uids) else ():
         if len(found) >= MOST_FOUND or clock.monotonic() > deadline:
-            return Scan(list(found.values()), complete=False)
-        recent = about.st_uid in uids and about.st_mtime > since and stat.S_ISREG(about.st_mode)
-        if recent and path not in skip and _within(path, only):
-            nature = nature_of_file(path, path)
-            found.setdefault((os.path.dirname(path), nature), Written(path, nature, path))
-    return Scan(list(found.values()), complete=True)
+            return Scan(list(found.values()), stopped_in=os.path.dirname(path))
+        owned = (uids is None or about.st_uid in uids) and stat.S_ISREG(about.st_mode)
+        if owned and about.st_mtime > since and path not in skip and _within(path, only):
+            place = around(path)
+            if (place, "data") not in found:
+                nature = nature_of_file(path, path)
+                found.setdefault((place, nature), Written(path, nature, path))
+    return Scan(list(found.values()))
 
 
 def walk(

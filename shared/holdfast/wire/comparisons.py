@@ -5,7 +5,8 @@ logged. They are sent only to a recovery whose report has `GroupReport.differs`.
 """
 
 import shlex
-from typing import Annotated
+from collections.abc import Sequence
+from typing import Annotated, Self
 
 import msgspec
 from msgspec import Meta
@@ -24,6 +25,8 @@ READ = "the file "
 MOST_READ = 48
 MOST_FILES, LONGEST_PATH = 32, 200
 """Of the differing files that are named for one standby."""
+MOST_PARTS = 64
+Parts = Annotated[list[str], Meta(max_length=MOST_PARTS)]
 MOST_ACCEPTED = 1500
 SETTINGS_BYTES = 40_000
 """With MOST_ACCEPTED, a `Described` fits into one message."""
@@ -64,6 +67,21 @@ class Settings(msgspec.Struct, frozen=True):
     """The node also describes certificates, and the files that are read outside /etc (1.1.0)."""
 
 
+class Replicas(msgspec.Struct, frozen=True, kw_only=True):
+    """Asks a node whether it has the same files. `holdfast.local.replicas` explains the fields."""
+
+    digests: Annotated[dict[str, str], Meta(max_length=MOST_PARTS)]
+    skip: Annotated[list[str], Meta(max_length=MOST_PARTS)]
+    of_root: bool
+
+    @classmethod
+    def of(cls, digests: dict[str, str], skip: Sequence[str], *, of_root: bool) -> Self:
+        """Return the question, with only those paths of `skip` that matter to it."""
+        inner = {path for path in skip if path.startswith(tuple(digests))}
+        fitting = (one for one in inner if one.isprintable() and len(one.encode()) <= 400)
+        return cls(digests=digests, skip=sorted(fitting)[:MOST_PARTS], of_root=of_root)
+
+
 class Describe(Message, frozen=True, kw_only=True, tag="describe"):
     """From the leader to recovery on each node of the group."""
 
@@ -73,6 +91,10 @@ class Describe(Message, frozen=True, kw_only=True, tag="describe"):
     """The configuration that the group was seen to read on any node."""
     behaviour: bool = False
     """Asks the owner for `Described.behaviour` instead of its settings."""
+    older: bool = False
+    """Asks the owner for `Described.replicas` instead."""
+    replicas: Replicas | None = None
+    """Asks a standby for `Described.equal` instead."""
 
 
 class Described(Message, frozen=True, kw_only=True, tag="described"):
@@ -83,6 +105,11 @@ class Described(Message, frozen=True, kw_only=True, tag="described"):
     read: list[str] | None = None
     """The configuration that the group was seen to read here. None from an earlier version."""
     behaviour: dict[Name, Behaviour] = {}
+    has_older: bool = False
+    """The owner has found files of the group's users, which may be programs or data."""
+    replicas: Replicas | None = None
+    equal: Parts | None = None
+    """The parts of `Describe.replicas` that the node has too. None: that is not known."""
 
 
 class Compared(Message, frozen=True, kw_only=True, tag="compared"):
@@ -93,3 +120,5 @@ class Compared(Message, frozen=True, kw_only=True, tag="compared"):
     accepted: Accepted
     differs: Reason | None
     """How the node differs from the owner. None: that is not known, and the last result stands."""
+    unequal: Parts | None = None
+    """For the owner, the parts of its `Described.replicas` that a standby lacks."""

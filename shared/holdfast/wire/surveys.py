@@ -17,6 +17,7 @@ from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.kinds.vm.section import VmResource
 from holdfast.prose import Bounded
 from holdfast.sections import Port
+from holdfast.wire.comparisons import Parts, Replicas
 from holdfast.wire.domains import GuestFit, GuestNeeds
 from holdfast.wire.message import Message
 
@@ -67,7 +68,8 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     reach: Annotated[list[Endpoint], Meta(max_length=MOST)] = []
     """If there are any, the node only tries these, as a client would."""
     jobs: JobSearch | None = None
-    """If it is given, the node answers only this."""
+    replicas: Replicas | None = None
+    """If one of these two is given, the node answers only that."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -132,6 +134,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """For each of the proposal's `reach`, the address that has answered; empty if none has."""
     jobs: Annotated[list[Reason], Meta(max_length=MOST_JOBS)] = []
     """A sentence for each job that the proposal's `jobs` finds."""
+    equal: Parts = []
+    """The parts of the proposal's `replicas` that the node has too."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

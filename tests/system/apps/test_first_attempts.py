@@ -55,7 +55,7 @@ def attempt(site, unit):
         printed = re.search(r"(?m)^with these options: (.*)", said)
         assert printed, said
         sys.stdout.write(site.alpha.run(printed[1]))
-    assert "may not reach it" not in said
+    assert "answer of" not in said
     client(site, site.alpha, unit, "put", address, "later")
     client(site, site.alpha, unit, "get", address, "later")
     assert "keeps data in" not in site.holdfast(f"try {group}")

@@ -65,6 +65,18 @@ def test_a_write_just_before_a_restart_of_recovery_is_reported(site, apache):
     site.until("withdrawn", lambda: "/srv/early" not in said(site, "status --json"), within=60)
 
 
+def test_an_old_file_is_reported_unless_the_standby_has_it_too(site, apache):
+    old = "install -d -o mysql {0}; echo x >{0}/f; chown mysql {0}/f; touch -d 2001-01-01 {0}/f"
+    site.on_each(lambda host: host.run(old.format("/opt/code")), site.hosts)
+    site.alpha.run(old.format("/opt/archive"))
+    site.holdfast("try apache2")
+    site.until("reported", lambda: "/opt/archive" in said(site, "status --json"), within=120)
+    assert "/opt/code" not in said(site, "status --json")
+    assert site.alpha.does("holdfast protect apache2 --yes")[0] == 1
+    site.alpha.run("holdfast protect apache2 --leave /opt/archive --yes")
+    site.desk.status()
+
+
 def test_a_later_write_is_reported_with_the_command_that_moves_it(site, apache):
     def reported(folder):
         site.alpha.run(f"{UPLOAD}; install -d -o www-data -g mysql /srv/{folder}")

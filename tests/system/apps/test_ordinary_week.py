@@ -118,24 +118,30 @@ def copy(week, *paths):
         week.alpha.run(f"scp -qp {path} {week.beta.address()}:{path}")
 
 
-def test_the_jobs_of_orders_follow_it_or_are_named(week):
+def test_the_jobs_of_orders_follow_it_or_are_refused(week):
     week.on_both(ORDERS)
     week.alpha.run("systemctl start orders")
     week.answers(f"http://{week.alpha.address()}:8100/by", "alpha")
+    week.beta.run("echo '@daily rsync -a --delete /srv/orders /b' | crontab -")
+    week.on_both("echo '0 4 * * * orders true' >/etc/cron.d/harmless")
+    refusal = week.protect("orders", code=1)
+    assert "alpha, beta: the cron job in line 1 of /etc/cron.d/orders uses /srv/orders" in refusal
+    assert re.search("beta: the cron job .* of /var/spool/cron/crontabs/root", refusal)
+    assert "harmless" not in refusal
+    guard = re.search("begin its.*?`(.*?)`", refusal)[1]
+    week.on_both(f"echo '0 3 * * * orders {guard} touch /srv/orders/nightly' >/etc/cron.d/orders")
+    week.beta.run("crontab -r")
     said = week.protect("orders")
     url = f"http://{week.addresses['orders']}:8100/by"
     assert f"clients connect to: {week.addresses['orders']}, port 8100" in said
     assert "timers that move with it: invoices.timer" in said
-    assert "/etc/cron.d/orders names /srv/orders" in said.partition("is protected")[2]
+    assert "cron" not in said
     week.site.holdfast("switchover orders")
     week.answers(url, "beta")
     assert week.alpha.does("systemctl is-active invoices.timer")[0]
     week.site.holdfast("switchover orders")
     week.answers(url, "alpha")
 
-    week.site.holdfast("try orders")
-    note = week.site.until("the note", lambda: re.search("begin its.*?`(.*?)`", str(week.status())))
-    week.on_both(f"echo '0 3 * * * orders {note[1]} touch /srv/orders/nightly' >/etc/cron.d/orders")
     week.alpha.run("systemctl start late.timer")
     week.beta.run("rm /etc/systemd/system/late.timer; systemctl daemon-reload")
     week.site.holdfast("try orders")
@@ -146,12 +152,12 @@ def test_the_jobs_of_orders_follow_it_or_are_named(week):
     copy(week, "/etc/systemd/system/late.timer")
     with week.harmless("orders"):
         assert "runs with late.timer" in week.types(week.alpha, f"{note[1]} --yes")
-    week.on_both("echo '0 4 * * * orders true' >/etc/cron.d/everywhere")
-    week.site.holdfast("try orders")
-    option = week.site.until("its note", lambda: re.search("`(--leave .*?)`", str(week.status())))
-    week.types(week.alpha, f"holdfast protect orders {option[1]} --yes")
-    week.site.holdfast("try orders")
-    week.site.until("no job is left", lambda: "not follow" not in str(week.status()))
+    told = len(week.messages)
+    week.beta.run("echo '0 4 * * * root du /srv/orders' >/etc/cron.d/later")
+    week.told("/etc/cron.d/later", told)
+    (wrong,) = (text for text in week.status()["wrong"] if "/etc/cron.d/later" in text)
+    week.types(week.alpha, re.search("run `(.*?)`", wrong)[1] + " --yes")
+    week.site.until("no job is left", lambda: "cron job" not in str(week.status()))
 
 
 def test_a_stop_of_orders_holds(week):
@@ -328,9 +334,10 @@ def test_a_ledger_that_ignores_its_host_name_fails_its_rehearsal(week):
     week.install("libnss-wrapper")
     week.on_both(LEDGER)
     week.alpha.run("systemctl start ledger")
-    said = week.protect("ledger")
-    assert "a failover to beta may fail" in said
+    said = week.protect("ledger", code=1)
+    assert "is not protected yet: its rehearsal on beta has failed" in said
     assert "the service uses db-beta, and production uses db-alpha" in said
+    assert '"done":false' in week.protect("ledger", "--json", code=1).replace(" ", "")
     week.types(week.alpha, "holdfast unprotect ledger --yes")
 
 

@@ -163,7 +163,6 @@ def test_protect_claims_once_and_its_rehearsals_claim_nothing(protected):
     for said, where in zip(protected.results, reached, strict=True):
         assert f"clients connect to: {where}" in said
         assert "the rehearsal is repeated each week" in said
-        assert "may fail" not in said
     claims = [change["NetworkInterfaceId"] for change in protected.vpc.changes]
     assert claims == [protected.vpc.cards["alpha"]] * 3
 

@@ -135,9 +135,11 @@ def test_a_node_that_was_down_is_released_when_it_returns(tmp_path):
         alpha.run(f"systemctl start {UNIT}")
         site.fill(15)
 
-        # A failed rehearsal only warns, and a real start there disproves it.
+        # A failed rehearsal leaves the group in place, and a real start there disproves it.
         beta.run(f"echo 'no_such_key = 1' >{TYPO}")
-        said = site.protect(UNIT, 0, "is protected", "failed:", "no_such_key", "cure:", "each week")
+        said = site.protect(
+            UNIT, 1, "not protected yet", "failed:", "no_such_key", "cure:", "each week"
+        )
         assert "to see it move" not in said
         assert "on beta failed" in " ".join(site.cluster.holdfast("status")[1].split())
         beta.run(f"rm {TYPO}")

@@ -181,4 +181,4 @@ def test_an_end_is_told_after_an_automatic_renewal_was_due_and_is_no_failure(ter
 def test_an_address_is_promised_only_if_it_has_answered(protocol, source, said):
     trial = Trial("beta", {Endpoint("10.0.0.9", 53, protocol): source})
     assert next(trial.lines(moves=True)).startswith(said)
-    assert trial.fails is said.startswith("!")
+    assert bool(trial.failures) is said.startswith("!")

@@ -13,12 +13,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from holdfast.console.protect import accounting, named_paths, preflight, processes, questions
+from holdfast.console.protect import (
+    accounting,
+    disk_search,
+    named_paths,
+    preflight,
+    processes,
+    questions,
+)
 from holdfast.console.protect.draft import Extra
 from holdfast.kinds.setup import Setup
-from holdfast.local import mounts, written
+from holdfast.local import mounts, replicas, written
 from holdfast.local.places import place_of
-from holdfast.recovery.shell.readiness import details
+from holdfast.recovery.shell.readiness import details, reading
+from holdfast.wire.comparisons import Replicas
 from holdfast.wire.surveys import Proposal, Surveyed
 from tests.unit.console.test_protect import DRAFT, FOUND
 
@@ -32,7 +40,8 @@ def disk(tmp_path, monkeypatch):
     monkeypatch.setattr(written, "CACHES", ())
     monkeypatch.setattr(written, "_MEMORY", ())
     monkeypatch.setattr(written, "LOGS", str(tmp_path / "log"))
-    monkeypatch.setattr(written, "walk", partial(written.walk, top=str(tmp_path)))
+    walk = written.walk
+    monkeypatch.setattr(written, "walk", lambda enter, top=str(tmp_path): walk(enter, top))
     monkeypatch.setattr(processes, "NEVER_DATA", ("/usr",))
     monkeypatch.setattr(named_paths, "LINK_DEPTH", len(tmp_path.parts) + 2)
     return tmp_path
@@ -42,6 +51,15 @@ def make(disk, files):
     for name, content in files.items():
         (disk / name).parent.mkdir(parents=True, exist_ok=True)
         (disk / name).write_bytes(content)
+
+
+def undecided(found, skip=(), standby=lambda: None):
+    """Search the disk. If `standby` changes it, it then stands for the disk of another node."""
+    _, tops = disk_search.search(found, skip)
+    parts, of_root = replicas.parts(tops), not found.uids
+    digests = replicas.digests(sorted(set(parts.values())), skip, of_root=of_root)
+    equal = reading.find_replicas(Replicas.of(digests, skip, of_root=of_root)) if standby() else []
+    return sorted(disk_search.undecided(tops, parts, set(equal)))
 
 
 def test_a_binary_log_beside_the_logs_needs_a_decision(disk):
@@ -90,24 +108,51 @@ def test_files_that_are_not_open_are_found_by_their_owner_and_by_the_settings(di
         whole = asyncio.run(accounting.completed(found, []))
         left = asyncio.run(accounting.completed(found, [f"{disk}/store", f"{disk}/www"]))
     assert whole.written == [f"{disk}/store"]
-    assert whole.extras == [Extra(f"{disk}/www/uploads", "data", f"{disk}/www/uploads/2026/a")]
-    assert (left.written, left.extras) == ([], [])
+    assert left.written == []
+    os.utime(disk / "www/uploads/2026/a", (1, 1))
+    assert undecided(whole) == [Extra(f"{disk}/www/uploads", "data", f"{disk}/www/uploads/2026/a")]
+    assert undecided(left, skip=[f"{disk}/www"]) == []
 
 
 @needs_root
-def test_a_service_of_root_has_the_files_changed_in_its_folders_since_its_start(disk, monkeypatch):
-    make(disk, dict.fromkeys(("app/code/main", "app/state/now", "others/now"), b"x"))
-    os.utime(disk / "app/code/main", (1, 1))
+def test_a_service_of_root_has_the_files_in_its_folders_that_a_standby_lacks(disk, monkeypatch):
+    make(disk, dict.fromkeys(("app/code/main", "app/state/old", "others/now"), b"x"))
+    os.utime(old := disk / "app/state/old", (1, 1))
 
     async def setup_of(_):
         return Setup([], {}, [])
 
     monkeypatch.setattr(accounting, "setup_of", setup_of)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=disk / "app") as service:
-        for name in ("app/state/now", "others/now"):
-            os.utime(disk / name, (0, processes.started([service.pid]) + 5))
         found = asyncio.run(accounting.completed(replace(FOUND, pids=[service.pid]), []))
-    assert found.extras == [Extra(f"{disk}/app/state", "data", f"{disk}/app/state/now")]
+    extras = undecided(found, standby=lambda: old.write_bytes(b"y"))
+    assert extras == [Extra(f"{disk}/app/state", "data", str(old))]
+
+
+@needs_root
+def test_programs_that_every_node_has_need_no_decision_but_uploads_beside_them_do(disk):
+    modules = [f"shop/modules/{number}/index.js" for number in range(1100)]
+    make(disk, dict.fromkeys((*modules, "shop/main", "shop/.git/index", "shop/up/a"), b"x"))
+    for path in (disk / "shop", *(disk / "shop").rglob("*")):
+        os.chown(path, SERVICE_USER, 0)
+    found = replace(FOUND, uids=frozenset([SERVICE_USER]))
+
+    def without_uploads():
+        (disk / "shop/up/a").unlink()
+        return (disk / "shop/.git/index").write_bytes(b"another clone")
+
+    extras = undecided(found, standby=without_uploads)
+    assert extras == [Extra(f"{disk}/shop/up", "data", f"{disk}/shop/up/a")]
+
+
+def test_a_search_that_has_run_out_of_time_needs_a_decision():
+    (question,) = accounting.account(replace(FOUND, unsearched="/srv/big"), [], []).undecided
+    assert "/srv/big" in question
+
+
+@pytest.mark.parametrize("part", ["/etc/passwd", "/etc/", "/", "/usr"])
+def test_a_node_compares_no_file_of_the_system(part):
+    assert replicas.digest(part, [], of_root=True) == ""
 
 
 def test_a_link_that_only_this_node_has_is_refused_with_its_cure(disk):

@@ -124,11 +124,11 @@ def test_recent_files_of_a_user_are_found_once_for_each_folder(disk):
         (disk / name).write_bytes(TEXT)
     os.utime(disk / "old/a", (1, 1))
     (disk / "link").symlink_to("moved")
-    search = partial(written.recently, since=time.time() - 3600, skip=[str(disk / "moved")])
+    search = partial(written.search, since=time.time() - 3600, skip=[str(disk / "moved")])
 
     scan = search([os.geteuid()])
     found = {(os.path.dirname(one.path), one.nature) for one in scan.files}
-    assert (len(scan.files), scan.complete) == (2, True)
+    assert (len(scan.files), scan.stopped_in) == (2, "")
     assert found == {(str(disk / "uploads"), "data"), (str(disk / "logs"), "log")}
     assert search([os.geteuid() + 1]).files == []
-    assert not search([os.geteuid()], within=-1.0).complete
+    assert search([os.geteuid()], within=-1.0).stopped_in

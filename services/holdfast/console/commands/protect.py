@@ -109,7 +109,8 @@ class Selection:
     engine: Path | None = None
     """The socket of the container engine. The default is Docker's, or else Podman's."""
     leave: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
-    """A path that does not move, so that each node has its own. You can repeat this flag."""
+    """A path that does not move, so that each node has its own, or the file of a job that may run
+    on a standby. You can repeat this flag."""
     local_data: bool = False
     """Accept that data on a local disk does not move, so that each node has its own."""
     any_host_name: bool = False
@@ -201,8 +202,8 @@ async def protect(
     an interruption, to copy a guest's definition to the other nodes, or to add units with --with
     and paths with --data or --leave. At the end, each standby rehearses the group.
 
-    The command exits with 0 if the service is protected, even if a rehearsal fails. It exits with 1
-    if it refuses, you decline or data would be left behind, and 2 after an error.
+    The command exits with 0 if nothing is known that would defeat a failover. It exits with 1 if it
+    refuses, you decline, a rehearsal fails or a standby is not ready, and with 2 after an error.
 
     Parameters
     ----------

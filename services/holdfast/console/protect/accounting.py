@@ -7,7 +7,6 @@ import os
 import pwd
 import re
 import shlex
-import time
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 
@@ -15,18 +14,16 @@ import psutil
 
 from holdfast.config.model import Group
 from holdfast.console.protect import idle_data, named_paths, processes, questions
-from holdfast.console.protect.draft import Extra, Found, Owners
+from holdfast.console.protect.draft import Found, Owners
 from holdfast.console.protect.processes import below, outermost
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.folders.inspecting import unmovable
+from holdfast.kinds.folders.inspecting import holds_others
 from holdfast.kinds.setup import files_of, setup_of
 from holdfast.kinds.systemd import family, packages
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import written
 
-RECENT = 7 * 86_400.0
-"""Seconds for which a changed file counts as the service's."""
 _DYNAMIC = range(61_184, 65_536)
 """The ids of systemd's dynamic users, and of nobody."""
 _OF_LOGINS = re.compile(r"/pam\.d/|/libpam\.so")
@@ -68,9 +65,9 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
             idle_data.of_unit, unit, named, setup.packages, alone=alone, as_others=as_others
         )
         for_people |= as_others
-    people = await asyncio.to_thread(list, idle_data.of_people()) if for_people else []
+    own = await asyncio.to_thread(_unshared, [*whole.may_write, *idle])
     idle = await asyncio.to_thread(idle_data.movable, idle, pids, leave)
-    return replace(whole, idle=idle, extras=[*whole.extras, *people])
+    return replace(whole, idle=idle, may_write=own, for_people=for_people)
 
 
 async def pids_of(group: Group, found: Found) -> list[int]:
@@ -93,28 +90,25 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
     data += [path for path in named if _is_own_folder(path, uids)]
     left = {*leave, *map(os.path.realpath, leave)}
     kept = outermost(real for path in data if (real := os.path.realpath(path)) not in left)
-    if uids:
-        scan = written.recently(uids, time.time() - RECENT, [*kept, *left])
-    else:  # root owns the files of many others
-        own = [os.path.realpath(path) for path in named if _is_own_folder(path, {0})]
-        own = [path for path in own if not unmovable(path)]
-        scan = written.recently([0], processes.started(pids), [*kept, *left], only=own)
-    if not scan.complete:
-        notes.append("not every disk was searched for its files: add --data for what is missing")
     dependents = {name for one in found.members for name in one.dependents}
     notes += [
         f"{name} stops with it, and would not start again: add --with {name}, or disable that unit"
         for name in sorted(dependents - {one.title for one in found.members})
     ]
-    recent = [Extra(written.folder_of(one.path), one.nature, one.path) for one in scan.files]
     return replace(
         found,
         written=kept,
-        extras=[*(extra for one in found.members for extra in one.extras), *recent],
+        extras=[extra for one in found.members for extra in one.extras],
+        may_write=[path for path in named if _is_own_folder(path, {0, processes.NOBODY})],
         named=[*data, *named],
         uids=uids,
         notes=[*notes, *_partners(uids, pids)],
     )
+
+
+def _unshared(folders: Sequence[str]) -> list[str]:
+    real = map(os.path.realpath, folders)
+    return [path for path in real if written.is_searched(path) and not holds_others(path)]
 
 
 def _folder_of(path: str) -> str:
@@ -199,5 +193,10 @@ def account(found: Found, following: Sequence[str], leave: Sequence[str]) -> Acc
         undecided[place] = (
             f"{place} would stay on this node, and {extra.file} is no log or cache: {cure}, or "
             f"accept that with `--leave {path}`"
+        )
+    if found.unsearched:
+        undecided[found.unsearched] = (
+            f"the search for its files has run out of time in {found.unsearched}: name the large "
+            "folders of this host, each with --data if it is the service's, or else with --leave"
         )
     return Account(staying=sorted(staying.values()), undecided=sorted(undecided.values()))

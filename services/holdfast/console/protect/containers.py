@@ -23,7 +23,6 @@ from holdfast.structs import replace
 
 FILES, FOLDER = f"{PROJECT}.config_files", f"{PROJECT}.working_dir"
 UNIT = "PODMAN_SYSTEMD_UNIT"
-MOST_CHANGES = 20_000
 START_TIMEOUT = 90
 """Seconds, as systemd gives a unit: how long its start takes was never seen."""
 
@@ -137,14 +136,12 @@ async def with_layers(found: Found, containers: list[tuple[Engine, Container]]) 
     for engine, one in containers:
         try:
             changed = await engine.changed_paths(one.id)
-            why = f"it has over {MOST_CHANGES}" * (len(changed) > MOST_CHANGES)
         except ActionFailed as error:
-            changed, why = [], str(error)
-        if why:
+            changed = []
             notes.append(
-                f"not all changed files of {one.called} are known ({why}): see `docker diff`"
+                f"the changed files of {one.called} are not known ({error}): see `docker diff`"
             )
-        extras += await asyncio.to_thread(_unmounted, one, changed[:MOST_CHANGES])
+        extras += await asyncio.to_thread(_unmounted, one, changed)
     published = {
         (listener.port, listener.protocol): Inside(one.state.pid, port)
         for _, one in containers

@@ -83,6 +83,12 @@ class Found:
     """The paths in its settings."""
     idle: list[str] = field(default_factory=list)
     """Further folders that it may write."""
+    may_write: list[str] = field(default_factory=list)
+    """Of a service of root, the folders that it names. Any file in them may be its own."""
+    for_people: bool = False
+    """It acts as the people who use it, so their files may be its data."""
+    unsearched: str = ""
+    """The folder in which the search of the disks has run out of time."""
     dependents: list[str] = field(default_factory=list)
     """Other services that stop with it."""
     named_after_host: str = ""

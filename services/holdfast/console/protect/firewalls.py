@@ -7,6 +7,7 @@ from holdfast import structs
 from holdfast.bus.bus import Bus
 from holdfast.checks import ports as search
 from holdfast.config import ClusterFile, ports
+from holdfast.config.volume_check import volumes_of
 from holdfast.console.protect.draft import Draft, appended
 from holdfast.local.listeners import ANY
 from holdfast.wire.surveys import MOST
@@ -39,7 +40,24 @@ async def closed_ports(
     needs = [
         need for need in ports.needs(cluster) if need.group == draft.group or need.volume in volumes
     ]
-    found = await search.find(search.OverBus(bus), needs, draft.nodes)
+    return await _closed(bus, needs, draft.nodes)
+
+
+async def closed_now(bus: Bus, cluster: ClusterFile, group: str, *, accepted: bool) -> list[str]:
+    """Return the ports of a protected group that are closed for certain."""
+    volumes = volumes_of(cluster, group)
+    needs = [
+        need
+        for need in ports.needs(cluster)
+        if (need.group == group and not accepted) or need.volume in volumes
+    ]
+    return (await _closed(bus, needs, cluster.groups[group].nodes))[0]
+
+
+async def _closed(
+    bus: Bus, needs: list[ports.Need], nodes: list[str]
+) -> tuple[list[str], list[str]]:
+    found = await search.find(search.OverBus(bus), needs, nodes)
     return (
         [f"{closed.problem}: {closed.cure(ACCEPT)}" for closed in found if closed.certain],
         [str(closed) for closed in found if not closed.certain],

@@ -15,8 +15,9 @@ from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
 from holdfast.config.following import followers
 from holdfast.console import verdict
-from holdfast.console.frame.endings import Unchanged, confirm
+from holdfast.console.frame.endings import confirm
 from holdfast.console.protect import (
+    disk_search,
     firewalls,
     further_checks,
     plan_text,
@@ -26,8 +27,9 @@ from holdfast.console.protect import (
     routing,
 )
 from holdfast.console.protect.draft import Draft, Found, appended, as_name, inline_keys
+from holdfast.console.protect.processes import outermost
 from holdfast.console.protect.proposal import GroupOptions, check_names
-from holdfast.console.protect.result import summary
+from holdfast.console.protect.result import assess, deny, summary, unreached
 from holdfast.console.protect.running import Run
 from holdfast.console.protect.surveying import survey
 from holdfast.errors import HoldfastError
@@ -76,9 +78,10 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     """Show the plan, ask, and apply it. Raises HoldfastError."""
     cluster, console = run.now.cluster(), run.console
     if group := _repeated(cluster, found, options):
-        if await further_checks.add_named(run.change(group), found, yes=run.yes):
-            return 0
-        raise Unchanged(f"the address of {group} follows {found.title} already")
+        console.print(f"the address of {group} follows {found.title} already")
+        change = run.change(group)
+        changed = await further_checks.add_named(change, found, yes=run.yes)
+        return await run.end_repeated(change, found, options, changed=changed)
     chosen, advice = await _checks(found)
     draft, answers = await _drafted(run, found, options, chosen)
     accepted = options.any_firewall
@@ -86,6 +89,11 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     closed, doubts = await firewalls.closed_ports(run.bus, run.now.text, draft, accepted=accepted)
     extended = appended(run.now.text, draft.section())
     new = extended.cluster
+    if not options.local_data:
+        whole = await disk_search.searched(run.bus, cluster, found, draft.nodes, [])
+        data = (one.path for one in whole.extras if one.nature == "data")
+        found = replace(draft.found, written=outermost({*found.written, *data}))
+        draft = replace(draft, found=found)
     problems = [
         *_problems(draft, cluster, answers, local_data=options.local_data),
         *(f"{one.problem}: {one.cure}" for one in refused(new, cluster)),
@@ -111,11 +119,13 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
         raise
     draft = replace(draft, checks=await further_checks.identify(takeover, [found]))
     tried = await reachability.trial(run.bus, new, draft)
-    doubt = ", but clients may not reach it" if tried.fails else ""
-    style = "bold yellow" if doubt else "bold green"
-    console.print(f"\nthe address of {draft.group} follows {found.title}{doubt}", style=style)
+    problems = await assess(takeover, new, unreached(draft, tried), run.timeout)
+    headline = f"\nthe address of {draft.group} follows {found.title}"
+    console.print("" if problems else headline, style="bold green")
     for line in (*tried.lines(moves=True), *summary(draft, new, [], "")):
         console.print(printable(line))
+    if problems:
+        return deny(console, found, problems)
     console.print(f"to see it move: holdfast switchover {draft.group}")
     await verdict.mention(run.bus, new)
     return 0

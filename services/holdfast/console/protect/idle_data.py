@@ -1,6 +1,6 @@
 """Finds the folders that a service may write, although it has not while it was observed.
 
-They move with `--move-data` where nothing speaks against that, and are no reason for a refusal.
+They move with `--move-data` where nothing speaks against that.
 """
 
 import contextlib
@@ -105,19 +105,21 @@ def names_homes(files: Sequence[str]) -> bool:
     return any(os.path.isdir(f"{home}/{name}") for home in _homes() for name in names)
 
 
-def of_people() -> Iterator[Extra]:
-    """For a service that acts as others: their mailboxes, home folders and files elsewhere."""
+def of_people(skip: Sequence[str] = ()) -> tuple[list[Extra], str]:
+    """Return the mailboxes, homes and other files of people, and where the search has stopped."""
     # An account with a home below /var, or with a process, is that of another service.
     running = processes.accounts(proctable.pids())
     unused = (one for one in pwd.getpwall() if not below(one.pw_dir, ["/var"]))
     accounts = {one.pw_uid for one in unused} - running - {0}
-    for file in written.recently(accounts, 0.0, ["/home", "/var", *_PROGRAMS]).files:
-        if file.nature == "data":
-            yield Extra(written.folder_of(file.path), "data", file.path)
+    scan = written.search(accounts, skip=["/home", "/var", *_PROGRAMS, *skip])
+    files = (one.path for one in scan.files if one.nature == "data")
+    found = [Extra(written.folder_of(file), "data", file) for file in files]
     for home in (*_homes(), os.path.realpath("/var/mail")):
         with contextlib.suppress(OSError):
             names = sorted(name for name in os.listdir(home) if not name.startswith("."))
-            yield from (Extra(home, "data", f"{home}/{name}") for name in names[:1])
+            paths = [path for name in names if not below(path := f"{home}/{name}", skip)]
+            found += [Extra(home, "data", path) for path in paths[:1]]
+    return found, scan.stopped_in
 
 
 def _homes() -> list[str]:

@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from holdfast.config import ClusterFile
-from holdfast.console.protect import accounting, firewalls, port_check, preflight
+from holdfast.config import ClusterFile, moving
+from holdfast.console.protect import accounting, disk_search, firewalls, port_check, preflight
 from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.draft import Draft, Found, with_members
 from holdfast.console.protect.processes import below
 from holdfast.console.protect.surveying import survey
+from holdfast.kinds.adoptable import may_stay, needs_its_data
 from holdfast.kinds.section import Check
 
 
@@ -24,9 +25,16 @@ class Joining:
 
 
 async def propose(
-    change: GroupChange, cluster: ClusterFile, found: Found, leave: Sequence[str], *, moves: bool
+    change: GroupChange,
+    cluster: ClusterFile,
+    found: Found,
+    leave: Sequence[str],
+    more: Sequence[str] | None,
 ) -> Joining:
-    """Check the new units on the nodes. `moves`: their data may move. Raises HoldfastError."""
+    """Check the new units on the nodes. Raises HoldfastError.
+
+    `more` has the folders of --data, and is None without --move-data.
+    """
     new = [u for u in found.companions if preflight.group_with(cluster, u.service) != change.group]
     if not new:
         return Joining()
@@ -52,15 +60,33 @@ async def propose(
         units.append((unit, checks))
         warnings += advice
         data += [*alone.written, *alone.idle]
+        decided = [*alone.idle, *(more or ()), *leave]
+        problems += await staying(change, cluster, alone, decided)
     local = [
         p for p in dict.fromkeys(data) if not preflight.mounting(cluster, p) and not below(p, leave)
     ]
     problems += [
         f"{path} would stay on this node: move it with `--move-data`, or accept that with "
         f"--leave {path}"
-        for path in ([] if moves else local)
+        for path in (local if more is None else [])
     ]
     return Joining(units=units, data=local, problems=problems, warnings=warnings)
+
+
+async def staying(
+    change: GroupChange, cluster: ClusterFile, found: Found, decided: Sequence[str] = ()
+) -> list[str]:
+    """Return a sentence for each path of the units that the group would leave behind unasked."""
+    group = cluster.groups[change.group]
+    sections = group.resources.values()
+    if not all(map(needs_its_data, sections)) or len(group.nodes) < 2:
+        return []
+    leave = [*decided, *(path for section in sections for path in may_stay(section))]
+    nodes = list(dict.fromkeys([await change.owner(), *group.nodes]))
+    whole = await disk_search.searched(change.bus, cluster, found, nodes, leave)
+    return accounting.account(
+        whole, moving.folders(cluster, change.group, nodes[0]), leave
+    ).undecided
 
 
 async def join(change: GroupChange, joining: Joining, leave: Sequence[str], timeout: float) -> None:

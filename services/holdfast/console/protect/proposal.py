@@ -20,6 +20,7 @@ from holdfast.console.config.validation import claim_problems
 from holdfast.console.protect import (
     accounting,
     data_plan,
+    disk_search,
     firewalls,
     folders,
     host_names,
@@ -80,6 +81,8 @@ class Proposed:
     """Of a move that has not begun."""
     staying: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    dataless: bool = False
+    """--move-data has found nothing to move."""
 
 
 async def propose(
@@ -245,13 +248,7 @@ async def _with_data(
     measured = msgspec.json.decode(said, type=Measured)
     used = {path: size for path, size in measured.used.items() if path not in options.leave}
     if not used:
-        problem = (
-            "no data folder is found that can be moved: name it with --data, or repeat this while "
-            "a client writes. If the service keeps no data, leave --move-data out"
-        )
-        undecided = accounting.account(found, [], options.leave).undecided
-        explained = undecided and not options.local_data
-        return replace(proposed, problems=[*measured.unmovable, *[problem] * (not explained)])
+        return replace(proposed, problems=measured.unmovable, dataless=True)
     measured = structs.replace(measured, used=used)
     owners = accounting.owners(found, measured.users, measured.groups)
     draft = replace(draft, data=data_plan.new_data(draft, name, measured, move, owners))
@@ -282,7 +279,9 @@ async def _accounted(
     draft, found, shared = proposed.draft, proposed.draft.found, _shared(proposed)
     moved = draft.data.folders.paths if draft.data else []
     following = [*moved, *shared]
-    account = accounting.account(found, [*following, *_linked(found, moved)], options.leave)
+    known = [*following, *_linked(found, moved)]
+    whole = await disk_search.searched(bus, cluster, found, draft.nodes, [*known, *options.leave])
+    account = accounting.account(whole, known, options.leave)
     problems = [
         f"--leave {path}: it lies in {folder}, which moves whole"
         for path in options.leave
@@ -291,6 +290,11 @@ async def _accounted(
     ]
     accepted = options.local_data or len(draft.nodes) == 1
     problems += [] if accepted else account.undecided
+    if proposed.dataless and (accepted or not account.undecided):
+        problems.append(
+            "no data folder is found that can be moved: name it with --data, or repeat this while "
+            "a client writes. If the service keeps no data, leave --move-data out"
+        )
     # Without --move-data, this also names the jobs that the next attempt would be refused for.
     local = [] if options.local_data else [path for path in found.written if path not in shared]
     leave = None if draft.local_data is True else options.leave

@@ -25,9 +25,10 @@ class Trial(NamedTuple):
     """The UDP ports whose answers would come from the owner's own address."""
 
     @property
-    def fails(self) -> bool:
-        """Whether a port is known to be of no use to clients."""
-        return any(self._fault(endpoint) for endpoint in self.answers)
+    def failures(self) -> list[str]:
+        """Return a sentence for each port that was seen to be of no use to clients."""
+        seen = (at for at, source in self.answers.items() if source or at.protocol == "tcp")
+        return list(filter(None, map(self._fault, seen)))
 
     def lines(self, *, moves: bool) -> Iterator[str]:
         """Yield the result's lines. `moves`: the group has an address of its own."""

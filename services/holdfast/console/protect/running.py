@@ -8,7 +8,7 @@ from holdfast.bus.bus import Bus
 from holdfast.client.configurations import Revision
 from holdfast.client.connection import Target
 from holdfast.client.terminal import Console
-from holdfast.console.frame.endings import Refusal, Unchanged, confirm
+from holdfast.console.frame.endings import OnlyPlanned, Refusal, Unchanged, confirm, exit_code
 from holdfast.console.progress import roughly
 from holdfast.console.protect import addition, further_checks, joining, plan_text, preflight
 from holdfast.console.protect.changing import GroupChange
@@ -19,7 +19,7 @@ from holdfast.console.protect.guest.steps import GuestMove
 from holdfast.console.protect.guest.switching import Switch
 from holdfast.console.protect.observation import Observation, of_the_system
 from holdfast.console.protect.proposal import GroupOptions, propose
-from holdfast.console.protect.result import conclude
+from holdfast.console.protect.result import conclude, deny, reassess
 from holdfast.console.protect.takeover import Takeover, Unreached
 from holdfast.kinds.adoptable import may_stay
 from holdfast.kinds.folders.task import printable
@@ -51,11 +51,11 @@ class Run:
         move = GuestMove(takeover, plan, switch, self.timeout)
         if plan.stage == "protected":
             await move.redefine()
-            return 0
+            problems = await reassess(takeover, found, within=self.timeout)
+            return deny(self.console, found, problems) if problems else 0
         await move.run()
         paths = [plan.guest.layers[target][0] for target in plan.destinations]
-        await conclude(takeover, paths, _name_originals(paths))
-        return 0
+        return await conclude(takeover, paths, _name_originals(paths), self.timeout)
 
     async def service(self, found: Found, options: GroupOptions) -> int:
         """Raises HoldfastError."""
@@ -86,8 +86,7 @@ class Run:
             moved = [*moved, *more]
         checks = await further_checks.identify(takeover, draft.found.members)
         takeover.draft = replace(takeover.draft, checks=checks)
-        await conclude(takeover, moved, _name_originals(moved))
-        return 0
+        return await conclude(takeover, moved, _name_originals(moved), self.timeout)
 
     async def _bring(self, takeover: Takeover, folders: list[str]) -> bool:
         """Move the folders that only the takeover has shown. Whether they have moved."""
@@ -103,25 +102,48 @@ class Run:
                 return True
         options = [word for path in folders for word in ("--data", path)]
         command = shlex.join(["holdfast", "protect", found.title, "--move-data", *options])
-        self.console.print(
-            f"\n{found.title} is not fully protected: a failover would leave {named} behind",
-            style="bold red",
-        )
         self.console.print(printable(f"to move that, after any cure above: {command}"))
         self.console.print("if each node may have its own, give --leave in place of --data")
+        self.console.print(
+            f"{found.title} is not protected yet: a failover would leave {named} behind",
+            style="bold red",
+        )
         return False
 
     async def _amend(self, group: str, found: Found, options: GroupOptions) -> int:
         self.console.print(f"{found.title} is in the group {group} already")
         change = self.change(group)
-        checked = await further_checks.add_named(change, found, yes=self.yes)
+        changed = await further_checks.add_named(change, found, yes=self.yes)
         paths = options.move.more if options.move else None
         try:
-            return await self._add(change, found, paths, options.leave)
-        except Unchanged:
-            if not checked:
-                raise
-            return 0
+            await self._add(change, found, paths, options.leave)
+            changed = True
+        except (Refusal, OnlyPlanned):
+            raise
+        except Unchanged as unchanged:
+            self.console.print(str(unchanged))
+        staying = await joining.staying(change, (await change.in_use()).cluster(), found)
+        return await self.end_repeated(change, found, options, staying, changed=changed)
+
+    async def end_repeated(
+        self,
+        change: GroupChange,
+        found: Found,
+        options: GroupOptions,
+        known: Sequence[str] = (),
+        *,
+        changed: bool,
+    ) -> int:
+        """End a run for a service that had its group. Raises Unchanged without a change."""
+        problems = await reassess(
+            change, found, known, within=self.timeout, any_firewall=options.any_firewall
+        )
+        if not problems:
+            return exit_code(0, changed=changed)
+        code = deny(self.console, found, problems)
+        if not changed:
+            raise Refusal
+        return code
 
     def change(self, group: str) -> GroupChange:
         """Return the means to change a group that exists."""
@@ -138,9 +160,9 @@ class Run:
 
     async def _add(
         self, change: GroupChange, found: Found, paths: Sequence[str] | None, leave: Sequence[str]
-    ) -> int:
+    ) -> None:
         cluster, plan = (await change.in_use()).cluster(), addition.Addition()
-        new = await joining.propose(change, cluster, found, leave, moves=paths is not None)
+        new = await joining.propose(change, cluster, found, leave, paths)
         if paths is not None and (not leave or paths or new.data):
             wanted = [path for path in (*paths, *new.data) if path not in leave]
             plan = await addition.propose(change, cluster, found, wanted, leave)
@@ -172,7 +194,6 @@ class Run:
             kept = printable(_name_originals(list(plan.used)))
             self.console.print(f"it runs with that on the volume; this node keeps {kept}")
         await further_checks.identify(change, [unit for unit, _ in new.units])
-        return 0
 
     async def _confirm(self, problems: list[str], question: str = "Protect it?") -> None:
         await confirm(question, yes=self.yes, dry_run=self.dry_run, refused=bool(problems))

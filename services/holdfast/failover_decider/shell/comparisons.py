@@ -25,6 +25,7 @@ COMPARE_EVERY = 600.0
 POLL_INTERVAL, AGAIN_AFTER = 5.0, 30.0
 DESCRIBE_WITHIN, TELL_WITHIN = 15.0, 3.0
 """Seconds; `holdfast try` waits for both."""
+REPLICAS_WITHIN = 40.0
 SLOWNESS = frozenset(cause.value for cause in Cause if cause.slowness_only)
 
 
@@ -36,6 +37,8 @@ class Comparisons:
         self._last: dict[str, tuple[float, str | None]] = {}
         """By group, when it was compared, and its owner then."""
         self._read: dict[str, list[str]] = {}
+        self._with_older = set[str]()
+        """The groups whose owner waits to hear which of its files the standbys have too."""
         self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
 
     async def run(self) -> None:
@@ -45,6 +48,8 @@ class Comparisons:
             for group in list(self._state().groups):
                 if self._is_due(group):
                     await self.compare(group)
+            while self._with_older:
+                await self._compare_older(self._with_older.pop())
 
     async def afresh(self, group: str) -> dict[str, Standby]:
         """Return how each node differs now, as far as that is known in time for `holdfast try`."""
@@ -65,6 +70,8 @@ class Comparisons:
             if (read := differences.read(nodes)) != self._read.get(group, []):
                 self._read[group] = read
                 nodes = await self._describe_all(group, boots)
+            if owner in nodes and nodes[owner].has_older:
+                self._with_older.add(group)
             accepted = differences.accepted(nodes, everything=everything)
             found = {
                 node: differences.with_files(nodes, owner or min(nodes), node, accepted)
@@ -77,6 +84,24 @@ class Comparisons:
             await asyncio.gather(*(self._tell(*one) for one in results.items()))
             self._last[group] = clock.monotonic(), owner  # a slow node gets its whole pause, too
             return dict.fromkeys(boots, Standby(None)) | found
+
+    async def _compare_older(self, group: str) -> None:
+        """Tell the owner which of its users' files are data, because a standby lacks them."""
+        owner, boots = self._owner(group), self._boots(group)
+        if owner is None or (boot := boots.pop(owner, None)) is None:
+            return
+        offered = await self._ask(owner, Describe(group=group, boot=boot, older=True))
+        if offered is None or (question := offered.replicas) is None:
+            return
+        asked = (
+            self._ask(node, Describe(group=group, boot=its, replicas=question), REPLICAS_WITHIN)
+            for node, its in boots.items()
+        )
+        answers = [one.equal for one in await asyncio.gather(*asked) if one]
+        if known := [equal for equal in answers if equal is not None]:
+            unequal = [part for part in question.digests if any(part not in one for one in known)]
+            result = Compared(group=group, boot=boot, accepted=[], differs=None, unequal=unequal)
+            await self._tell(owner, result)
 
     def _is_due(self, group: str) -> bool:
         """Return whether to compare the group now. A resource that is starved goes first."""
@@ -109,10 +134,16 @@ class Comparisons:
         return {node: one for node, one in zip(boots, replies, strict=True) if one}
 
     async def _describe(self, group: str, node: str, boot: str) -> Described | None:
+        return await self._ask(
+            node, Describe(group=group, boot=boot, read=self._read.get(group, []))
+        )
+
+    async def _ask(
+        self, node: str, asked: Describe, within: float = DESCRIBE_WITHIN
+    ) -> Described | None:
         subject = subjects.command(node, "recovery")
-        asked = Describe(group=group, boot=boot, read=self._read.get(group, []))
         try:
-            return await self._bus.request(subject, asked, Described, timeout=DESCRIBE_WITHIN)
+            return await self._bus.request(subject, asked, Described, timeout=within)
         except BusError:
             return None
 

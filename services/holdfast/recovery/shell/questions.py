@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
-from holdfast.kinds.base import Host
+from holdfast.kinds.base import ActionFailed, Host
 from holdfast.kinds.vm.route import without_tls
 from holdfast.local import programs
 from holdfast.recovery.shell.groups.actor import Actor
-from holdfast.recovery.shell.readiness import settings
+from holdfast.recovery.shell.readiness import older_data, settings
 from holdfast.recovery.shell.readiness.survey import Surveyor
 from holdfast.recovery.shell.turns import Turns
 from holdfast.service import Runtime
@@ -59,16 +59,27 @@ class Questions:
         if isinstance(asked, Describe):
             return await self._describe(actor, asked)
         actor.readiness.compared(asked.differs)
+        if asked.unequal is not None:
+            actor.readiness.written.older.compared(asked.unequal)
         return await settings.keep(self._rt.state, asked)
 
     async def _describe(self, actor: Actor, asked: Describe) -> Described:
+        older = actor.readiness.written.older
+        if asked.older:
+            return Described(replicas=older.question)
+        if asked.replicas:
+            try:
+                return Described(equal=await older_data.equal(asked.replicas))
+            except ActionFailed:
+                return Described()
         if asked.behaviour:
             group = self._rt.cluster.groups.get(asked.group)
             return await settings.observe(
                 actor.plan, (group.rehearse_without or ()) if group else ()
             )
         described = await settings.describe(actor.plan, self._rt.state, asked.read)
-        return replace(described, read=actor.readiness.written.read())
+        older.waits, read = False, actor.readiness.written.read()
+        return replace(described, read=read, has_older=older.question is not None)
 
     async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
         reply = await actor.preflight(asked)

@@ -33,13 +33,18 @@ def unmovable(path: str) -> str:
         return f"{path} has a name that the cluster file cannot hold: rename it"
     if not os.path.isdir(path) or os.path.islink(path):
         return f"{path} is not a folder: give the service a folder around it"
-    if any(mounts.within(one, path) for one in (*NOT_DATA, *_SHARED, *_HOLDFAST)):
+    if holds_others(path):
         return f"{path} also holds the files of others: give the service a folder of its own"
     if mounts.at(table, path):
         return f"{path} is a mount point: mount that disk one level up, with the data in a folder"
     if inner := mounts.below(table, path):
         return f"{inner[0].point} is mounted within {path}: mount it elsewhere, and link to it"
     return ""
+
+
+def holds_others(path: str) -> bool:
+    """Return whether a folder is, or contains, one that many programs share. Pure."""
+    return any(mounts.within(one, path) for one in (*NOT_DATA, *_SHARED, *_HOLDFAST))
 
 
 def writers(

@@ -4,7 +4,7 @@ import contextlib
 import fcntl
 import os
 import struct
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from holdfast.clock import changed_within
 from holdfast.kinds.base import ActionFailed
@@ -54,10 +54,26 @@ async def contents(packages: Iterable[str]) -> list[str]:
 
 async def unchanged(files: Collection[str]) -> set[str]:
     """Return the files that still are as a package installed them. Raises ActionFailed."""
-    owners = await owning(files)
-    intact = set(await contents(owners)) - set(await _ask("changed", owners))
-    short = {file.removeprefix("/usr") for file in intact}
-    return {file for file in files if file.removeprefix("/usr") in short}
+    intact = await _intact(await owning(files))
+    return {file for file in files if file.removeprefix("/usr") in intact}
+
+
+async def wholly_installed(parts: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the keys whose files all are as packages installed them; none if that is unknown."""
+    with contextlib.suppress(ActionFailed):
+        # One file of each part names the packages, because a command line cannot hold all.
+        intact = await _intact(await owning(min(files) for files in parts.values() if files))
+        return {
+            part
+            for part, files in parts.items()
+            if all(file.removeprefix("/usr") in intact for file in files)
+        }
+    return set()
+
+
+async def _intact(packages: list[str]) -> set[str]:
+    files = set(await contents(packages)) - set(await _ask("changed", packages))
+    return {file.removeprefix("/usr") for file in files}
 
 
 async def versions(patterns: Iterable[str]) -> dict[str, str]:

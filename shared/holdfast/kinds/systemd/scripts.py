@@ -35,7 +35,7 @@ _DUMPS = {
 """By a server's name, the programs that save its data. On a standby, they write an empty dump."""
 _INTERPRETER = re.compile(r"(ba|da|k|z)?sh|(python|php|perl|ruby|node)[\d.]*")
 _SEPARATOR = re.compile(r"(&&|\|\||[;|])")
-_WORD = re.compile(r"""[^\s&<>()`"',=\[\]{}\\]+""")
+_WORD = re.compile(r"""[^\s\0&<>()`"',=\[\]{}\\]+""")
 _VARIABLE = re.compile(r"\$(?:\{(\w+)(?::?[-=]([^{}]{0,400}))?\}|(\w+|[@*]))")
 _ASSIGNMENT = re.compile(
     r"""\s*(?:(?:export|local|readonly) +)?(\w+)=("[^"]*"|'[^']*'|\([^()]*\)|\S*)"""

@@ -11,8 +11,6 @@ import asyncio
 import getpass
 from collections.abc import Mapping
 
-from holdfast.bus import subjects
-from holdfast.bus.bus import BusError
 from holdfast.client import domains
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
@@ -24,10 +22,8 @@ from holdfast.console.protect.guest.plan import STATE, Plan
 from holdfast.console.protect.guest.switching import Switch, about
 from holdfast.console.protect.takeover import Takeover
 from holdfast.errors import HoldfastError
-from holdfast.kinds.folders.task import printable
-from holdfast.wire import Refused, StatusReply, TryReply, TryRequest
+from holdfast.wire import StatusReply
 
-TRY_WITHIN = 20.0
 ASK_AGAIN = 1.0
 
 
@@ -58,14 +54,12 @@ class GuestMove:
         except (HoldfastError, asyncio.CancelledError):
             takeover.console.print(f"{takeover.group} cannot move yet; to finish, {AGAIN}")
             raise
-        await self._try()
 
     async def redefine(self) -> None:
         """Give the other nodes the present definition of a protected guest."""
         with about(self._plan.guest.name):
             await self._switch.stop_autostart()
             await self._define()
-        await self._try()
 
     async def _resume(self) -> None:
         """Never undone: the stop of the group would take its disks from the guest."""
@@ -110,35 +104,6 @@ class GuestMove:
         for node in self._draft.nodes[1:]:
             await domains.define(self._takeover.bus, node, xml, getpass.getuser())
             self._takeover.console.print(f"{node} has its definition")
-
-    async def _try(self) -> None:
-        """Have the nodes look again, so that nothing that they found earlier holds a move up."""
-        takeover, deadline = self._takeover, monotonic() + self._timeout
-        while True:
-            try:
-                reply: TryReply | Refused = await takeover.bus.request(
-                    subjects.admin("decider"),
-                    TryRequest(group=takeover.group),
-                    TryReply | Refused,
-                    timeout=TRY_WITHIN,
-                )
-            except BusError as error:
-                reply = Refused(reason=error.problem)
-            if isinstance(reply, Refused):
-                found = [reply.reason]
-            else:
-                found = [
-                    f"{one.node}: {why}"
-                    for one in reply.nodes
-                    for why in (one.unable, one.differs)
-                    if why
-                ]
-            if not found or monotonic() > deadline:
-                break
-            await asyncio.sleep(ASK_AGAIN)
-        for sentence in found:
-            cure = f"see `holdfast try {takeover.group}`"
-            takeover.console.print(printable(f"! {sentence}; {cure}"), style="yellow")
 
 
 async def connected(change: GroupChange, volumes: list[str], timeout: float) -> None:

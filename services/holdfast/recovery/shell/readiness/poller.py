@@ -65,7 +65,7 @@ class Readiness:
 
     def basis(self) -> object:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
-        found = self._unable, self._stray, self._obstacle, self._differs, self.rehearsal
+        found = self._unable, self._stray, self._obstacle, self.differs, self.rehearsal
         data = self.written.found, self.written.known, self._of_containers, self._of_guests
         return self._state().phase, found, data, self.instance.report, self._jobs.found
 
@@ -82,6 +82,8 @@ class Readiness:
     @property
     def differs(self) -> str | UnsetType | None:
         """As `GroupReport.differs`."""
+        if self.written.older.waits and self._differs is not UNSET:
+            return None  # the leader then compares the nodes soon
         return "" if self._differs and not self._stopped else self._differs
 
     def compared(self, differs: str | None) -> None:

@@ -21,12 +21,12 @@ def own_paths(plan: GroupPlan) -> list[str]:
     return [path for name in plan.startable for path in may_stay(plan.resources[name])]
 
 
-async def run(task: reading.Task, result: type[_T]) -> _T:
+async def run(task: reading.Task, result: type[_T], within: float = WITHIN) -> _T:
     """The program's result. Raises ActionFailed."""
     environment = clean_environment() | {reading.TASK: msgspec.json.encode(task).decode()}
     if image.host_root():
         environment[image.OUTLIVED] = "1"
-    ended = await programs.run([sys.executable, "-I", "-m", reading.__name__], WITHIN, environment)
+    ended = await programs.run([sys.executable, "-I", "-m", reading.__name__], within, environment)
     if not ended.ok:
         raise ActionFailed(f"the disks could not be read: {ended.diagnosis}")
     try:

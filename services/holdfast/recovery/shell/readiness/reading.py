@@ -15,16 +15,19 @@ from itertools import islice
 
 import msgspec
 
+from holdfast.kinds.systemd import packages
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import cgroup, compared, file_trees, image, mounts, proctable, written
+from holdfast.local import cgroup, compared, file_trees, image, mounts, proctable, replicas, written
 from holdfast.local.file_trees import is_below
 from holdfast.recovery import behaviour
 from holdfast.wire.behaviour import Behaviour
+from holdfast.wire.comparisons import Replicas
 
 TASK = "HOLDFAST_READING"
 NICENESS = 10
 MOST_FILES, MOST_BYTES, MOST_PATHS, MOST_FOUND = 300, 1 << 20, 2000, 20
 SEARCH_WITHIN = 8.0
+_PEOPLE, _NOBODY = range(1000, 60_001), 65_534
 _HOMES_OF_DATA = ("/home", "/opt", "/srv", "/var", "/var/lib", "/var/spool", "/var/www")
 _PATH = re.compile(rb"(?<![\w./])/[\w@.+/-]+")
 _CONTAINER_RUNNERS = {"conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose"}
@@ -68,6 +71,26 @@ class FindData(Task, frozen=True, kw_only=True):
     services: dict[str, Service]
 
 
+class FindOlder(FindData, frozen=True, kw_only=True):
+    """Result: `Older`."""
+
+
+class Older(msgspec.Struct, frozen=True):
+    """The files of the services' users that no package has installed, whatever their age."""
+
+    examples: dict[str, tuple[str, str]]
+    """By part, its resource and one of its files."""
+    digests: dict[str, str]
+    """By part, unless it is too large to be a program."""
+    stopped_in: str
+
+
+class FindReplicas(Task, frozen=True, kw_only=True):
+    """Result: the parts of the question that this node has too."""
+
+    question: Replicas
+
+
 class Observe(Task, frozen=True, kw_only=True):
     """Result: the `Behaviour` of each of these resources."""
 
@@ -107,21 +130,63 @@ def read_files(paths: list[str], task: Task) -> Files:
 def find_data(task: FindData) -> dict[str, list[str]]:
     """What the services' users have changed since the start."""
     fine, services = [*mounts.with_shared_storage(task.moving), *task.own], task.services
+    users = _own_users(services)
+    since = min(one.began for one in services.values())
+    uids = {uid for one in users.values() for uid in one}
+    changed = written.search(uids, since=since, skip=fine, within=SEARCH_WITHIN).files
+    found = {}
+    for name in users:
+        theirs = [one for one in changed if _owner(one.path) in users[name]]
+        paths = {one.path for one in theirs if one.nature == "data"}
+        local = sorted(printable_part(path) for path in paths if not is_below(path, fine))
+        found[name] = list({os.path.dirname(path): path for path in local}.values())[:MOST_FOUND]
+    return found
+
+
+def find_older(task: FindOlder) -> Older:
+    """Return what the services' users own outside the folders that move or may stay."""
+    fine = [*mounts.with_shared_storage(task.moving), *task.own]
+    users = _own_users(task.services, only_accounts=True)
+    names = {uid: name for name, uids in users.items() for uid in uids}
+    scan = written.search(names, skip=fine)
+    data = (one.path for one in scan.files if one.nature == "data")
+    parts = replicas.parts({file: written.folder_of(file, fine) for file in data})
+    examples = {
+        printable(part): (name, printable_part(file))
+        for file, part in parts.items()
+        if (name := names.get(_owner(file) or 0))
+    }
+    digests = replicas.digests(sorted(examples), fine, of_root=False)
+    listed = {part: replicas.files(part, fine, of_root=False) for part in digests}
+    for part in asyncio.run(packages.wholly_installed(listed)):
+        del examples[part], digests[part]
+    beyond = sorted(examples.keys() - digests.keys())[:MOST_FOUND]
+    examples = {part: examples[part] for part in (*digests, *beyond)}
+    return Older(examples, digests, printable(scan.stopped_in))
+
+
+def find_replicas(question: Replicas) -> list[str]:
+    """Return the parts whose files this node has too."""
+    skip, of_root = question.skip, question.of_root
+    return [
+        part
+        for part, expected in question.digests.items()
+        if replicas.digest(part, skip, of_root=of_root, expected=expected) == expected
+    ]
+
+
+def _own_users(services: dict[str, Service], *, only_accounts: bool = False) -> dict[str, set[int]]:
+    """Return the users of each service. With `only_accounts`, not those whom it only acts for."""
     pids = {name: _pids(one.cgroups) for name, one in services.items()}
     pids = {name: one for name, one in pids.items() if not runs_containers(one)}
     ours = {pid for one in pids.values() for pid in one}
     # A file of a user that other services have, too, may be theirs.
     shared = {0, *users_of(pid for pid in proctable.pids() if pid not in ours and _is_service(pid))}
-    users = {name: users_of(one) - shared for name, one in pids.items() if not image.host_root()}
-    since = min(one.began for one in services.values())
-    uids = {uid for one in users.values() for uid in one}
-    changed = written.recently(uids, since, fine, within=SEARCH_WITHIN).files
     found = {}
-    for name in pids:
-        theirs = [one for one in changed if _owner(one.path) in users.get(name, ())]
-        paths = {one.path for one in theirs if one.nature == "data"}
-        local = sorted(printable_part(path) for path in paths if not is_below(path, fine))
-        found[name] = list({os.path.dirname(path): path for path in local}.values())[:MOST_FOUND]
+    for name, one in () if image.host_root() else pids.items():
+        uids = users_of(one)
+        guests = {uid for uid in uids if uid == _NOBODY or (0 in uids and uid in _PEOPLE)}
+        found[name] = uids - shared - (guests if only_accounts else set())
     return found
 
 
@@ -188,9 +253,14 @@ def main() -> None:
     """Carry out the task."""
     with contextlib.suppress(PermissionError):  # the priority is lower already
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-    task = msgspec.json.decode(os.environ[TASK], type=ReadFiles | FindData | Observe)
-    if isinstance(task, FindData):
-        result: object = find_data(task)
+    tasks = ReadFiles | FindData | FindOlder | FindReplicas | Observe
+    task = msgspec.json.decode(os.environ[TASK], type=tasks)
+    if isinstance(task, FindOlder):
+        result: object = find_older(task)
+    elif isinstance(task, FindData):
+        result = find_data(task)
+    elif isinstance(task, FindReplicas):
+        result = find_replicas(task.question)
     elif isinstance(task, Observe):
         result = asyncio.run(_observe(task))
     else:

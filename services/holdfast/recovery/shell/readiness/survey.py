@@ -24,7 +24,7 @@ from holdfast.kinds.vm import qemu, route
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local import image
 from holdfast.local.mounts import storage_of
-from holdfast.recovery.shell.readiness import details, guests, jobs
+from holdfast.recovery.shell.readiness import details, guests, jobs, older_data
 from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.structs import replace
@@ -61,6 +61,8 @@ class Surveyor:
     async def _survey(self, proposal: Proposal) -> Surveyed:
         if proposal.reach:
             return Surveyed(answers_from=await asyncio.gather(*map(answering, proposal.reach)))
+        if proposal.replicas:
+            return Surveyed(equal=await older_data.equal(proposal.replicas))
         if proposal.jobs:
             return Surveyed(jobs=await jobs.survey(proposal.jobs))
         service = proposal.service

@@ -28,6 +28,7 @@ from holdfast.local.observer import Observer, Watch, Writes
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader, reading
 from holdfast.recovery.shell.readiness.local_data import listed
+from holdfast.recovery.shell.readiness.older_data import OlderData
 from holdfast.recovery.shell.readiness.reading import FindData, Service
 from holdfast.wire.comparisons import MOST_READ
 
@@ -74,6 +75,7 @@ class WrittenData:
         }
         self._watches: dict[str, Watch] = {}
         self._turn = asyncio.Lock()
+        self.older = OlderData(plan.group, changed)
         self._search_at, self._searched, self._list_at = math.inf, -math.inf, 0.0
         self.seen = self._stored = Seen()
         self._file: Path | None = None
@@ -120,6 +122,7 @@ class WrittenData:
             await self._follow_phases(changed)
         finally:
             self._ended = True
+            self.older.end()
 
     async def store_unreviewed(self) -> None:
         """After `run` has ended: leave the latest writes for the next start of recovery."""
@@ -150,7 +153,7 @@ class WrittenData:
 
     async def search_now(self, within: float) -> bool:
         """For `holdfast try`: whether a review and a search have ended in time."""
-        self._search_at = self._list_at = 0.0
+        self._search_at = self._list_at = self.older.due = 0.0
         return await self._review_within(within)
 
     async def catch_up(self, within: float) -> bool:
@@ -214,6 +217,7 @@ class WrittenData:
             self._search_at = min(self._search_at, clock.monotonic() + self._search_in())
             await self._review()
         elif phase == "stopped":
+            self.older.end()
             self._search_at, self._searched = math.inf, -math.inf
             await self._review()
 
@@ -241,6 +245,8 @@ class WrittenData:
             if await self._keep(await asyncio.to_thread(self._observed, writes)):
                 for name, reviewed in writes.items():
                     self._watches[name].forget(reviewed)
+            if (older := self.older.found) and await self._keep({**older}):
+                self.older.found = {} if self.older.found is older else self.older.found
             if clock.monotonic() >= self._search_at:
                 self._search_at, self._searched = math.inf, clock.monotonic()
                 await self._keep(await self._search())
@@ -276,7 +282,12 @@ class WrittenData:
                     services[name] = Service([one.cgroup for one in running], began)
         moving, own = self._plan.moving or (), reader.own_paths(self._plan)
         task = FindData(moving=moving, own=own, services=services)
-        return {**await reader.run(task, dict[str, list[str]])} if services else {}
+        if not services:
+            return {}
+        recent = await reader.run(task, dict[str, list[str]])
+        if not self._ended:
+            self.older.search(task)
+        return {**recent}
 
     async def _keep(self, new: dict[str, Iterable[str]]) -> bool:
         """Report and store these files. Returns whether the next actor would find them stored."""
