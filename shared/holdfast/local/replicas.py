@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import re
 import stat
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
@@ -12,6 +13,8 @@ from holdfast.local.file_trees import is_below
 MOST_PARTS, LONGEST_PATH = 64, 200
 MOST_FILES, MOST_BYTES = 100_000, 1 << 30
 """A larger folder is taken for data without a comparison."""
+_OF_A_CLONE = re.compile(r"/\.git/(?!HEAD$|refs$|refs/heads(/|$))")
+"""Two clones of one commit differ in all of git's own files but these."""
 
 
 def parts(tops: Mapping[str, str]) -> dict[str, str]:
@@ -64,7 +67,7 @@ def files(part: str, skip: Sequence[str], *, of_root: bool) -> dict[str, int]:
         (path, about.st_size)
         for path, about in _entries(part, frozenset(skip))
         if stat.S_ISREG(about.st_mode) and (of_root or about.st_uid) and path not in skip
-        if written.nature_of_file(path, path) == "data"
+        if not _OF_A_CLONE.search(path) and written.nature_of_file(path, path) == "data"
     )
     # The question is not signed, and must not help anybody to guess a file with a password.
     allowed = written.is_searched(os.path.realpath(part)) and not is_below(part, skip)
@@ -73,8 +76,7 @@ def files(part: str, skip: Sequence[str], *, of_root: bool) -> dict[str, int]:
 
 def _entries(part: str, skip: frozenset[str]) -> Iterator[tuple[str, os.stat_result]]:
     def enter(path: str, _: os.stat_result) -> bool:
-        # Two clones of one commit differ in git's own files.
-        return not part.endswith(("/", "/.git")) and path not in skip and not path.endswith("/.git")
+        return not part.endswith("/") and path not in skip and not _OF_A_CLONE.search(path)
 
     if os.path.isfile(part):
         yield part, os.lstat(part)

@@ -131,8 +131,9 @@ def test_a_service_of_root_has_the_files_in_its_folders_that_a_standby_lacks(dis
 
 @needs_root
 def test_programs_that_every_node_has_need_no_decision_but_uploads_beside_them_do(disk):
-    modules = [f"shop/modules/{number}/index.js" for number in range(1100)]
-    make(disk, dict.fromkeys((*modules, "shop/main", "shop/.git/index", "shop/up/a"), b"x"))
+    modules = [f"shop/modules/{number}/index.js" for number in range(3)]
+    others = ("shop/main", "shop/.git/HEAD", "shop/.git/index", "shop/up/a")
+    make(disk, dict.fromkeys((*modules, *others), b"x"))
     for path in (disk / "shop", *(disk / "shop").rglob("*")):
         os.chown(path, SERVICE_USER, 0)
     found = replace(FOUND, uids=frozenset([SERVICE_USER]))

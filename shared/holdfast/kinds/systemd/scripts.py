@@ -123,7 +123,7 @@ class Shell:
 
     def _of_command(self, command: str, file: str) -> Iterator[Use]:
         excluded = [word for one in _EXCLUDED.findall(command) for word in _WORD.findall(one)]
-        words = _WORD.findall(_EXCLUDED.sub("", command))
+        words = _WORD.findall(re.sub(r"--(ex|in)clude[= ]+\S+", "", command))
         programs = [os.path.basename(word) for word in words]
         copier = next(filter(_COPIES.fullmatch, programs), "")
         yield from self._named(words, file, copier, excluded)
