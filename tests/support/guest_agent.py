@@ -12,8 +12,14 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm.states import State
 from holdfast.kinds.vm.virsh import Domain
 
-WHILE_FROZEN = {"guest-ping", "guest-info", "guest-fsfreeze-status"}
-COMMANDS = {*WHILE_FROZEN, "guest-get-osinfo", "guest-exec", "guest-exec-status"}
+WHILE_FROZEN = {"guest-ping", "guest-info", "guest-fsfreeze-status", "guest-fsfreeze-thaw"}
+COMMANDS = {
+    *WHILE_FROZEN,
+    "guest-get-osinfo",
+    "guest-exec",
+    "guest-exec-status",
+    "guest-fsfreeze-freeze",
+}
 
 
 class WindowsAgent:
@@ -60,6 +66,9 @@ class WindowsAgent:
                 return {"version": "108.0.2", "supported_commands": listed}
             case "guest-fsfreeze-status":
                 return "frozen" if self.frozen else "thawed"
+            case "guest-fsfreeze-freeze" | "guest-fsfreeze-thaw":
+                self.frozen = command == "guest-fsfreeze-freeze"
+                return 1
             case "guest-get-osinfo":
                 return {"id": "mswindows", "name": "Microsoft Windows", "version-id": "2022"}
             case "guest-exec":

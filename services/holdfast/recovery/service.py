@@ -32,6 +32,7 @@ from holdfast.recovery.shell import schedulers
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.domains import Domains
 from holdfast.recovery.shell.emitter import Emitter
+from holdfast.recovery.shell.flushes.requests import Flushes
 from holdfast.recovery.shell.groups.builder import Builder
 from holdfast.recovery.shell.groups.manager import GroupManager
 from holdfast.recovery.shell.journal import Journal
@@ -53,6 +54,7 @@ from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, Order, OrderReply, Pulse, Suspend
 from holdfast.wire.behaviour import Production
 from holdfast.wire.domains import DefineRequest, Offer
+from holdfast.wire.images import FlushRequest
 from holdfast.wire.logs import LogsRequest
 from holdfast.wire.message import Message
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
@@ -139,6 +141,7 @@ class Recovery:
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._questions = Questions(rt, self._actors, self._releases.pending)
         self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
+        self._flushes = Flushes(rt, self._actors, self._sockets)
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()
@@ -173,6 +176,7 @@ class Recovery:
         self._record_lapse()
         self._groups.run()
         self._rehearsals.resume()
+        self._flushes.guests.resume()
         self._rt.before_stopping = self._leaving.before_exit
         lease = self._rt.spawn(self._lease.run(), "lease")
         answers = self._rt.spawn(self._roles.answer(), "answers to load balancers")
@@ -192,6 +196,7 @@ class Recovery:
             self._rt.spawn(schedulers.keep_off(lambda: self._sockets().values()), "schedulers"),
         ]
         await self._rt.stopping.wait()
+        await self._flushes.guests.end()
         await self._rehearsals.end()
         await self._groups.end()
         await end(*tasks)
@@ -213,6 +218,7 @@ class Recovery:
         asked = RehearseRequest | FollowRequest | Offer | DefineRequest | LogsRequest
         admin = subjects.recovery_admin(self._rt.place)
         await self._rt.bus.serve(admin, asked, self._on_operator, Gate(self._rt))
+        await self._rt.bus.serve(subjects.flush(self._rt.place), FlushRequest, self._flushes.serve)
 
     async def _on_operator(self, request: Any) -> Message:
         if isinstance(request, LogsRequest):

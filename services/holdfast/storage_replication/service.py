@@ -177,7 +177,8 @@ class Storage:
     def _keeper(self) -> "Keeper":
         from holdfast.storage_replication.shell.snapshots.keeper import Keeper
 
-        return Keeper(self._rt, self._views.carry_out, self._replicated.pulses)
+        volumes = self._replicated
+        return Keeper(self._rt, self._views.carry_out, volumes.pulses, volumes.record_store.record)
 
     async def _asked(
         self, request: AdminRequest

@@ -62,6 +62,11 @@ def command(node: str, service: str) -> str:
     return f"ha.commands.{node}.{service}"
 
 
+def flush(node: str) -> str:
+    """Where one node's recovery is asked to flush a group. Version 1.1.0 does not listen."""
+    return command(node, "flush")
+
+
 def admin(service: str) -> str:
     """Where operators' requests go; whoever leads answers."""
     return f"ha.admin.{service}"

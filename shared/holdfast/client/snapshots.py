@@ -17,6 +17,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local.volume_image.image import Manifest
 from holdfast.wire import Refused, StatusReply, StatusRequest
 from holdfast.wire.images import (
+    FLUSH_WITHIN,
     CreateSnapshot,
     ImageAnswer,
     Snapshot,
@@ -27,7 +28,7 @@ from holdfast.wire.images import (
 )
 
 ASK_TIMEOUT = 5.0
-CHANGE_TIMEOUT = 60.0
+CHANGE_TIMEOUT = 60.0 + FLUSH_WITHIN
 FIRST_POLL, POLL = 0.05, 0.5
 STALLED_AFTER = 120.0
 SILENT = "its storage service does not answer, or is of a version before 0.6.0"
@@ -142,6 +143,14 @@ def warn(node: str, suspect: str) -> None:
     """Say on standard error why the node's copy is suspect, if it is."""
     if suspect:
         terminal.warn(f"warning: {node}: {suspect}")
+
+
+def warn_unflushed(image: Snapshot | Manifest) -> None:
+    """Say on standard error if the image may lack the latest writes."""
+    if not image.flushed:
+        earlier = f"{image.node} still has version 1.1.0, which does not flush a running group"
+        problem = image.flush_problem or earlier
+        terminal.warn(f"warning: the image may lack the latest writes: {problem}")
 
 
 async def create_snapshot(

@@ -56,6 +56,10 @@ WallTime = Annotated[
         extra_json_schema={"format": "date-time"},
     ),
 ]
+MAX_FLUSH_PROBLEM = 250
+FlushProblem = Annotated[
+    str, prose(MAX_FLUSH_PROBLEM, "why the image may lack the latest writes; empty if it has them")
+]
 Reason = Annotated[str, prose(description="human-readable reason")]
 ObjectName = Annotated[
     str, Meta(max_length=300, description="what is at fault, e.g. a disk or a neighbour's cgroup")

@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.events.fields import GroupName, Name, NodeName, Reason
+from holdfast.events.fields import FlushProblem, GroupName, Name, NodeName, Reason
 from holdfast.events.registry import EventData, event
 from holdfast.events.storage import Bytes
 
@@ -23,6 +23,7 @@ class SnapshotCreated(_Image, frozen=True, kw_only=True):
     name: Name
     cut_at: CutAt
     stored: Bytes
+    flush_problem: FlushProblem = ""
 
 
 @event("snapshot_failed")
@@ -45,6 +46,7 @@ class ExportFinished(_Image, frozen=True, kw_only=True):
     """`volume export` wrote a complete image of a group's volumes."""
 
     written: Bytes
+    flush_problem: FlushProblem = ""
 
 
 @event("export_failed")

@@ -5,6 +5,7 @@ from typing import Literal
 from holdfast.events.fields import Health
 from holdfast.events.hands import RecoveryStarted, ResourceStopped
 from holdfast.events.health import CauseDiagnosed, HealthSignal
+from holdfast.events.images import ExportFinished, SnapshotCreated
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted, MoveFailed
 from holdfast.events.registry import EventData, event_name
@@ -88,6 +89,8 @@ def severity(data: EventData) -> Severity:
         case VolumeVerified() if data.differences or data.unreadable:
             return "warning"
         case RehearsalFinished(outcome="failed"):
+            return "warning"
+        case SnapshotCreated() | ExportFinished() if data.flush_problem:
             return "warning"
         case VolumeRepaired() if data.problem:
             return "warning"

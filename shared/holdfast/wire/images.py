@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import GroupName, Name, NodeName, Reason
+from holdfast.events.fields import FlushProblem, GroupName, Name, NodeName, Reason
 from holdfast.local.volume_image.image import Manifest
 from holdfast.prose import Bounded
 from holdfast.wire.message import Change, Message
@@ -22,6 +22,8 @@ MOST_SNAPSHOTS = 64
 """On one node. Their list must fit into a message."""
 EXPORT_SOCKET = "export.sock"
 """In the storage service's state folder. Whoever may use it can read the node's copies anyway."""
+FLUSH_WITHIN = 40.0
+"""Seconds after which an image is cut, even if the flush has not ended."""
 Folder = Annotated[str, Meta(max_length=4096)]
 
 
@@ -51,6 +53,9 @@ class Snapshot(Bounded, frozen=True, kw_only=True):
     folder: Folder = ""
     problem: Reason = ""
     """Why it cannot be used."""
+    flushed: bool | None = None
+    flush_problem: FlushProblem = ""
+    """These two are those of its manifest."""
 
 
 class SnapshotsReply(Message, frozen=True, kw_only=True, tag="snapshots_reply"):
@@ -109,6 +114,21 @@ class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
     problem: Reason = ""
     """Why it is refused."""
     cure: Reason = ""
+
+
+# --- on `ha.commands.<node>.flush`, from any storage service to the node's recovery ------------
+
+
+class FlushRequest(Message, frozen=True, kw_only=True, tag="flush"):
+    """Write all that the node and the group's guests have cached to the group's volumes."""
+
+    group: GroupName
+
+
+class FlushReply(Message, frozen=True, kw_only=True, tag="flush_reply"):
+    """Without a `problem`, the volumes have acknowledged all writes from before the request."""
+
+    problem: FlushProblem = ""
 
 
 # --- on EXPORT_SOCKET: a line of JSON each, in this order --------------------------------------

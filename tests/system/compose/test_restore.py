@@ -12,8 +12,8 @@ def test_a_dropped_table_comes_back(image, tmp_path):
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         desk, client = site.desk, deploy_example(site, image)
         on_alpha = f"ssh root@{site.lab.address('alpha')} holdfast"
-        site.machines["alpha"].shell("sync")  # the image's first start does not sync pg_hba.conf
-        desk.run("holdfast volume snapshot create shop one")
+        # The image's first start does not sync pg_hba.conf, so the restore needs the flush.
+        assert "warning" not in desk.run("holdfast volume snapshot create shop one 2>&1")
         assert client.ask("insert into t values (2)") == ""
         desk.run(f"{on_alpha} volume export shop /var/tmp/two.tar")
         assert client.ask("drop table t") == ""

@@ -64,6 +64,7 @@ def test_orders_come_from_deciders_and_pulses_from_their_node() -> None:
     assert may_publish("ha.commands.*.recovery") == {
         f"failover_decider@{p}" for p in CLUSTER.places()
     }
+    assert may_publish("ha.commands.*.flush") == {f"storage_replication@{n}" for n in CLUSTER.nodes}
     assert may_publish("ha.commands.alpha.monitor") == {"recovery@alpha"}
     assert may_publish("ha.commands.alpha.storage_replication") == {"recovery@alpha"}
     assert {user.partition("@")[2] for user in may_publish("ha.pulse.alpha")} == {"alpha"}

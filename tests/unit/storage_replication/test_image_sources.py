@@ -40,6 +40,6 @@ async def test_an_unfinished_restore_protects_only_its_own_snapshot(name, needed
     )
     cluster = load(DOCS / "examples/compose/cluster.toml")
     rt = SimpleNamespace(cluster=cluster, place="a", outbox=SimpleNamespace(emit=[].append))
-    keeper = Keeper(rt, None, lambda: [pulse])
+    keeper = Keeper(rt, None, lambda: [pulse], {}.get)
     answer = await keeper.asked(DeleteSnapshot(group="shop", name=name, operator="ana"))
     assert ("restore needs it" if needed else "no such snapshot") in answer.problem

@@ -21,9 +21,9 @@ from holdfast.errors import HoldfastError
 from holdfast.local import image, unix_path
 from holdfast.local.volume_image.archive import archive_bytes
 from holdfast.local.volume_image.source import Source, ViewUnreadable
-from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
+from holdfast.wire.images import EXPORT_SOCKET, FLUSH_WITHIN, BeginExport, ExportBegun, ExportEnded
 
-ANSWER_WITHIN = 60.0
+ANSWER_WITHIN = 60.0 + FLUSH_WITHIN
 Output = NewFile | StandardOutput
 T = TypeVar("T")
 
@@ -39,7 +39,9 @@ async def export(
 ) -> int:
     """Write the current content of a group's volumes to a tar archive while the group runs.
 
-    Run the command as root on a node whose copies are in sync. It needs no key.
+    Run the command as root on a node whose copies are in sync. It needs no key. The group's file
+    systems and guests are flushed first. If that fails or takes too long, the archive is written
+    with a warning.
 
     The command exits with 0 if the archive is complete. Otherwise it exits with 2 and leaves no
     file.
@@ -54,7 +56,8 @@ async def export(
         Only print the best node for an export, which is a standby if one is in sync. The command
         exits with 0 if that node is this host, and 1 if it is another.
     json
-        Print the result as JSON: node, and for an export also group, cut_at, file and size.
+        Print the result as JSON: node, and for an export also group, cut_at, file, size, flushed
+        and flush_problem.
     """
     if where == bool(file) or (file and file != "-" and file.startswith("-")):
         cure = "name a new file, or `-` for standard output, or give `--where` alone"
@@ -166,6 +169,7 @@ async def _export(service: _Service, group: str, output: Output, *, json: bool) 
     if (manifest := begun.manifest) is None:
         raise _refusal(begun)
     snapshots.warn(begun.node, begun.suspect)
+    snapshots.warn_unflushed(manifest)
     source = Source(manifest, {one.volume: (one.socket, one.export) for one in begun.views})
     try:
         written = await _copy(source, output, begun.keep_free)
@@ -187,6 +191,8 @@ async def _export(service: _Service, group: str, output: Output, *, json: bool) 
             cut_at=manifest.cut_at,
             file=output.name,
             size=written,
+            flushed=manifest.flushed,
+            flush_problem=manifest.flush_problem,
         )
     cut = manifest.cut_at.astimezone().isoformat(" ", "seconds")
     warn(

@@ -36,7 +36,9 @@ async def create(
 ) -> int:
     """Take a snapshot of all volumes of a group while the group runs.
 
-    Ctrl-C only stops the waiting. Use `delete` to cancel the snapshot.
+    The group's file systems and guests are flushed first. If that fails or takes too long, the
+    snapshot is taken with a warning. Ctrl-C only stops the waiting. Use `delete` to cancel the
+    snapshot.
 
     The command exits with 0 if the snapshot is complete, and 2 after a refusal or an error.
 
@@ -50,7 +52,7 @@ async def create(
         The node that keeps the snapshot. The default is a standby whose copies are in sync, or else
         the group's owner.
     json
-        Print the snapshot as JSON.
+        Print the snapshot as JSON. Unless `flushed` is true, it may lack the latest writes.
     timeout
         How long to wait for further progress, such as 90s or 2m.
     """
@@ -63,6 +65,7 @@ async def create(
             made = await snapshots.create_snapshot(
                 bus, target.cluster, group, name, on, progress.update, timeout
             )
+    snapshots.warn_unflushed(made)
     kept = (
         f"{made.node} keeps snapshot {name} of {made.group}: {size(made.stored)} in {made.folder}"
     )
@@ -151,7 +154,8 @@ def _name_silent(found: snapshots.Survey) -> None:
 def _table(found: list[Snapshot]) -> Table:
     table = Table("group", "snapshot", "node", "cut at", "on disk", "state", box=None)
     for one in found:
-        state, stored = one.problem or "complete", size(one.stored)
+        state = one.problem or ("not flushed" if one.flushed is False else "complete")
+        stored = size(one.stored)
         if one.to_read is not None:
             state, stored = f"being made: {100 * one.stored // (one.to_read or 1)} %", ""
         cells = (one.group, one.name, one.node, local_time(one.cut_at), stored, state)

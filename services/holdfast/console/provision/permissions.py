@@ -108,8 +108,9 @@ def _recovery(node: str) -> Grant:
             subjects.pulse(node),
             subjects.command(node, "recovery"),
             subjects.recovery_admin(node),
+            subjects.flush(node),
         ],
-        asked_by=["failover_decider@*", *OPERATORS],
+        asked_by=["failover_decider@*", "storage_replication@*", *OPERATORS],
     )
 
 
@@ -122,6 +123,7 @@ def _storage_replication(node: str) -> Grant:
         publish=[
             subjects.EVENTS,
             subjects.pulse(node),
+            subjects.flush("*"),
             *_write(f"$KV.{subjects.VOLUMES_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{VOLUMES_STREAM}.>",
             f"$JS.API.STREAM.LEADER.STEPDOWN.{VOLUMES_STREAM}",

@@ -133,6 +133,8 @@ def lines(plan: Plan, cluster: str, keep: str | None) -> Iterator[str]:
     manifest, group = plan.manifest, plan.group
     when = local_time(manifest.cut_at.isoformat())
     yield f"The image is sound: group {manifest.group} of cluster {manifest.cluster}, at {when}."
+    if manifest.flush_problem:
+        yield f"It may lack the last writes before that time: {manifest.flush_problem}."
     if (manifest.cluster, manifest.group) != (cluster, group.group):
         yield f"It is restored into another one: group {group.group} of cluster {cluster}."
     if group.owner:

@@ -6,7 +6,8 @@ from holdfast.events.sentences.words import say
 
 @say.register
 def _(data: images.SnapshotCreated) -> str:
-    return f"Snapshot {data.name} of {data.group} is kept on {data.node} ({data.stored} bytes)"
+    kept = f"Snapshot {data.name} of {data.group} is kept on {data.node} ({data.stored} bytes)"
+    return kept + _unflushed(data.flush_problem)
 
 
 @say.register
@@ -21,9 +22,14 @@ def _(data: images.SnapshotDeleted) -> str:
 
 @say.register
 def _(data: images.ExportFinished) -> str:
-    return f"The volumes of {data.group} were exported on {data.node} ({data.written} bytes)"
+    done = f"The volumes of {data.group} were exported on {data.node} ({data.written} bytes)"
+    return done + _unflushed(data.flush_problem)
 
 
 @say.register
 def _(data: images.ExportFailed) -> str:
     return f"An export of the volumes of {data.group} failed on {data.node}: {data.reason}"
+
+
+def _unflushed(problem: str) -> str:
+    return f", but may lack the latest writes: {problem}" if problem else ""

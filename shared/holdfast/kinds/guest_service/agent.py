@@ -73,9 +73,19 @@ class Agent:
 
     async def runs_programs(self) -> bool:
         """Whether `guest-exec` is allowed. It never is while the guest is frozen."""
-        info = await self._ask("guest-info", _Info)
-        allowed = {one.name for one in info.supported_commands if one.enabled}
-        return {"guest-exec", "guest-exec-status"} <= allowed
+        return await self._allows("guest-exec", "guest-exec-status")
+
+    async def freezes(self) -> bool:
+        """Return whether the agent allows both a freeze and a thaw."""
+        return await self._allows("guest-fsfreeze-freeze", "guest-fsfreeze-thaw")
+
+    async def freeze(self, within: int) -> None:
+        """Flush and freeze the guest's file systems. After Silent, that may still happen."""
+        await self._ask("guest-fsfreeze-freeze", int, within=within)
+
+    async def thaw(self) -> None:
+        """Thaw the guest's file systems, if they are frozen."""
+        await self._ask("guest-fsfreeze-thaw", int)
 
     async def frozen(self) -> bool:
         """Whether the guest's file systems are frozen, as for a backup."""
@@ -112,12 +122,19 @@ class Agent:
             missed = 0
         return None
 
-    async def _ask(self, command: str, shape: type[T], arguments: object = None) -> T:
+    async def _allows(self, *commands: str) -> bool:
+        info = await self._ask("guest-info", _Info)
+        return set(commands) <= {one.name for one in info.supported_commands if one.enabled}
+
+    async def _ask(
+        self, command: str, shape: type[T], arguments: object = None, within: int = ANSWER_WITHIN
+    ) -> T:
         request = {"execute": command, "arguments": arguments or {}}
-        options = ("--timeout", str(ANSWER_WITHIN), "--cmd", json.dumps(request))
+        options = ("--timeout", str(within), "--cmd", json.dumps(request))
         try:
             # libvirt first synchronises with the agent, which may take as long again.
-            text = await self._domain.do("qemu-agent-command", *options, within=3 * ANSWER_WITHIN)
+            limit = within + 2 * ANSWER_WITHIN
+            text = await self._domain.do("qemu-agent-command", *options, within=limit)
         except ActionFailed as error:
             raise _classified(command, str(error)) from error
         return parse(text, shape)

@@ -16,7 +16,7 @@ from xml.sax.saxutils import escape
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Progress, RunAction, RunsOn
-from holdfast.kinds.vm import definition, guard, relay, states, transfer, tunnel
+from holdfast.kinds.vm import definition, freeze_mark, guard, relay, states, transfer, tunnel
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.qemu import Qemu
 from holdfast.kinds.vm.route import Route
@@ -106,6 +106,11 @@ class Departure:
         return why or (sending.result() if sending.done() else "see the guest's log")
 
     async def _prepare(self) -> None:
+        deadline = clock.monotonic() + ASK_WITHIN
+        while freeze_mark.age(self._domain) is not None:  # the target would never thaw it
+            if clock.monotonic() > deadline:
+                raise ActionFailed("a snapshot or an export is flushing it: try again in a minute")
+            await asyncio.sleep(FIRST_PAUSE)
         state = await _state(self._libvirt, self._domain)
         if not state.running:
             cure = "`virsh resume` it, or move the group with `--offline`"

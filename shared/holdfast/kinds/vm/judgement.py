@@ -56,6 +56,8 @@ class Look:
     """None: libvirt cannot tell, and `problem` says why."""
     problem: str = ""
     ended: bool = False
+    flushing: bool = False
+    """Recovery has lately asked the agent for a freeze, during which the agent answers nothing."""
     disk_full: bool = False
     agent: Agent = Agent.UNASKED
     counters: Counters | None = None
@@ -183,7 +185,7 @@ def excuse(history: History, look: Look, check: Check, boot_within: float) -> st
     failing = 0.0 if check.failing_since is None else now - check.failing_since
     if look.state is not None and look.state.name == "paused" and not look.state.broken:
         return PAUSED
-    if 0 <= now - history.frozen_at < BACKUP_WITHIN:
+    if look.flushing or 0 <= now - history.frozen_at < BACKUP_WITHIN:
         return "its file systems are frozen for a backup"
     # A pass in the first second was under way before the reboot.
     booting = now - history.booted_at < boot_within and check.passed_at < history.booted_at + 1.0
@@ -289,7 +291,7 @@ def _hang(history: History, look: Look, checks: Collection[Check], boot_within: 
         agrees, evidence = look.agent is Agent.SILENT, "its processors spin or stand still"
         life.append(history.lively_at)
     quiet = history.misses >= MISSES and look.at - max(life) >= QUIET_FOR
-    if agrees and quiet and history.frozen_at == inf:
+    if agrees and quiet and history.frozen_at == inf and not look.flushing:
         reason = f"its agent has missed {MISSES} pings, its disks are idle and {evidence}"
         return Verdict(ProbeName.GUEST_HANG, Health.FAILED, reason)
     return Verdict(ProbeName.GUEST_HANG, Health.OK, "it is not seen to hang")

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Report, ResourceState
-from holdfast.kinds.vm import answers, judgement, states
+from holdfast.kinds.vm import answers, freeze_mark, judgement, states
 from holdfast.kinds.vm.answers import Agent, Counters, FileSystem
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.judgement import PING_EVERY, Check, History, Look, Verdict
@@ -110,7 +110,9 @@ class VmWatcher:
             )
         except ActionFailed as error:
             return replace(look, problem=f"libvirt cannot tell: {error}")
-        look = replace(look, state=state, disk_full="no space" in errors)
+        frozen_for = freeze_mark.age(self.domain)
+        flushing = frozen_for is not None and frozen_for < judgement.BACKUP_WITHIN
+        look = replace(look, state=state, disk_full="no space" in errors, flushing=flushing)
         if not state.running or (threads and threads[0].stopped):
             return look
         inside = await self._look_inside(libvirt, look)

@@ -10,7 +10,7 @@ import xxhash
 from msgspec import Meta
 
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import Epoch, GroupName, NodeName, VolumeName
+from holdfast.events.fields import Epoch, FlushProblem, GroupName, NodeName, VolumeName
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -54,6 +54,10 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     """Whose copies were read."""
     cut_at: Annotated[datetime, Meta(tz=True)]
     volumes: Annotated[list[VolumeInfo], Meta(min_length=1, max_length=64)]
+    flushed: bool | None = None
+    """Whether the image has all that was written before it was asked for. None: a version before
+    2.0.0 made it, without a flush."""
+    flush_problem: FlushProblem = ""
 
 
 class Piece(NamedTuple):

@@ -104,6 +104,7 @@ CASES = {
         {"guest-crash": "degraded"},
     ),
     "QEMU stopped": (STOPPED, FROZEN_QEMU),
+    "flushed for a snapshot": ({"flushing": True, "checks": [FAILING]}, ONLY_SILENT),
     "QEMU stopped briefly": ({**STOPPED, "seconds": 10}, {}),
     "QEMU deadlocked": (occupied(LOCKED), FROZEN_QEMU),
     "QEMU locked, checks pass": ({**occupied(LOCKED), "checks": [PASSING]}, {}),
@@ -147,6 +148,11 @@ def test_a_failed_check_is_excused_for_a_bounded_time(situation, last):
     for seconds, excused in (0, True), (last, True), (last + 10, False):
         history, look, (check,) = series(seconds, checks=[FAILING], **situation)
         assert bool(judgement.excuse(history, look, check, BOOT_WITHIN)) is excused
+
+
+def test_a_failed_check_is_excused_while_a_flush_keeps_the_agent_silent():
+    history, look, (check,) = series(100, checks=[FAILING], flushing=True)
+    assert judgement.excuse(history, look, check, BOOT_WITHIN)
 
 
 def test_no_excuse_for_a_sound_guest_a_check_that_has_passed_since_the_boot_or_a_reboot_loop():

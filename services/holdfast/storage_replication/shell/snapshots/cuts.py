@@ -10,10 +10,12 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData
-from holdfast.events.fields import group_entity
+from holdfast.events.fields import MAX_FLUSH_PROBLEM, group_entity
 from holdfast.ids import uuid7
 from holdfast.local.volume_image.image import Manifest, VolumeInfo
+from holdfast.prose import shortened
 from holdfast.service import Runtime
+from holdfast.storage_replication.shell.snapshots.owners import Owners
 from holdfast.wire.images import SnapshotsReply
 from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsReply, ViewsRequest
 from holdfast.wire.volumes import VolumePulse
@@ -72,20 +74,27 @@ def fitness(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> Snap
 class Cuts:
     """Each cut has an id; that of a snapshot is its incident."""
 
-    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses) -> None:
-        self._rt, self._views, self.pulses = rt, views, pulses
+    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses, owners: Owners) -> None:
+        self._rt, self._views, self.pulses, self.owners = rt, views, pulses, owners
 
     async def open(self, cut: str, group: str) -> tuple[Manifest, list[View]]:
-        """Raises NotDone."""
+        """Have the owner flush the group, and cut its volumes. Raises NotDone.
+
+        An in-sync copy has every write that was acknowledged (V1), and so all that was flushed.
+        """
         cluster = self._rt.cluster
         if problem := unfit(cluster, group, self.pulses()):
             raise NotDone(problem, "see `holdfast volume status`")
         volumes = volumes_of(cluster, group)
         request = OpenViews(id=cut, volumes=volumes, operator="")
+        owners = self.owners.of(volumes)
+        unflushed = await self._flush(owners, group, volumes)
         deadline = monotonic() + RETRY_FOR
         reply = await self._views(request)
         while reply.transient and monotonic() < deadline:
             await asyncio.sleep(RETRY_EVERY)
+            if (latest := self.owners.of(volumes)) != owners:  # the record was late, or it moved
+                owners, unflushed = latest, await self._flush(latest, group, volumes)
             reply = await self._views(request)
         if reply.problem:
             raise NotDone(reply.problem, reply.cure)
@@ -98,8 +107,15 @@ class Cuts:
                 VolumeInfo(name=one.volume, uuid=one.uuid, size=one.size, epoch=one.epoch)
                 for one in reply.views
             ],
+            flushed=not unflushed,
+            flush_problem=unflushed,
         )
         return manifest, reply.views
+
+    async def _flush(self, nodes: set[str], group: str, volumes: list[str]) -> str:
+        flushes = (self.owners.flush(node, group, volumes) for node in sorted(nodes))
+        problems = filter(None, await asyncio.gather(*flushes))
+        return shortened("; ".join(problems), MAX_FLUSH_PROBLEM)
 
     async def close(self, cut: str) -> str:
         """End the views. Returns why one of them broke, if it did."""

@@ -7,8 +7,6 @@ import os
 
 import msgspec
 
-from holdfast.bus import subjects
-from holdfast.clock import monotonic
 from holdfast.config.volume_check import group_meant
 from holdfast.events.images import ExportFailed, ExportFinished
 from holdfast.ids import uuid7
@@ -17,12 +15,9 @@ from holdfast.local.files import PRIVATE
 from holdfast.service import Runtime
 from holdfast.storage_replication.shell.snapshots import store
 from holdfast.storage_replication.shell.snapshots.cuts import Cuts, NotDone, fitness, suspect, unfit
-from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
 from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded, ranked
-from holdfast.wire.volumes import VolumePulse
 
 ASKED_WITHIN = 10.0
-PULSES_AWAITED = 4
 _log = logging.getLogger("holdfast.storage")
 
 
@@ -31,7 +26,6 @@ class Exports:
 
     def __init__(self, rt: Runtime, cuts: Cuts) -> None:
         self._rt, self._cuts = rt, cuts
-        self._heard: dict[str, tuple[float, list[VolumePulse]]] | None = None
 
     async def serve(self) -> None:
         """Until cancelled. An export that is under way then goes on without this service."""
@@ -70,7 +64,12 @@ class Exports:
                 ended = ExportEnded(problem=broken or ended.problem)
                 self._failed(group, ended.problem)
             else:
-                done = ExportFinished(group=group, node=begun.node, written=ended.written)
+                done = ExportFinished(
+                    group=group,
+                    node=begun.node,
+                    written=ended.written,
+                    flush_problem=begun.manifest.flush_problem,
+                )
                 self._cuts.record(group, done)
             writer.write(msgspec.json.encode(ended) + b"\n")
 
@@ -99,21 +98,11 @@ class Exports:
     async def _suitable(self, group: str) -> list[str]:
         """The live nodes that can export the group, in the same order on each."""
         rt = self._rt
-        if self._heard is None:  # the other nodes are heard only once somebody has asked
-            self._heard = {}
-            await rt.bus.subscribe(subjects.PULSES, Pulse, self._on_pulse)
-        await asyncio.sleep(PULSES_AWAITED * rt.timing.pulse_every)
         copies = {
             node: [one for one in pulses if one.keeps_mark]  # earlier versions have no views
-            for node, (at, pulses) in self._heard.items()
-            if monotonic() - at < rt.timing.suspect_after
+            for node, pulses in (await self._cuts.owners.heard_copies()).items()
         } | {rt.place: self._cuts.pulses()}
         return ranked({node: fitness(rt.cluster, group, one) for node, one in copies.items()})
-
-    def _on_pulse(self, pulse: MonitorPulse | RecoveryPulse) -> None:
-        assert self._heard is not None
-        if isinstance(pulse, MonitorPulse) and pulse.volumes:
-            self._heard[pulse.node] = monotonic(), pulse.volumes
 
     def _failed(self, group: str, reason: str) -> None:
         failed = ExportFailed(group=group, node=self._rt.place, reason=reason)

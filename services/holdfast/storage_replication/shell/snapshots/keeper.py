@@ -21,6 +21,7 @@ from holdfast.storage_replication.shell.snapshots.cuts import (
     fitness,
 )
 from holdfast.storage_replication.shell.snapshots.exports import Exports
+from holdfast.storage_replication.shell.snapshots.owners import Owners, Records
 from holdfast.structs import replace
 from holdfast.wire.changes import request_event
 from holdfast.wire.images import (
@@ -51,8 +52,8 @@ class _Job:
 class Keeper:
     """Of one node."""
 
-    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses) -> None:
-        self._rt, self._cuts = rt, Cuts(rt, views, pulses)
+    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses, records: Records) -> None:
+        self._rt, self._cuts = rt, Cuts(rt, views, pulses, Owners(rt, records))
         self._changing = asyncio.Lock()
         self._job: _Job | None = None
         self._failed: Snapshot | None = None
@@ -134,6 +135,8 @@ class Keeper:
             cut_at=manifest.cut_at.isoformat(),
             size=sum(one.size for one in views),
             folder=str(home / f"{request.group}.{request.name}"),
+            flushed=manifest.flushed,
+            flush_problem=manifest.flush_problem,
         )
         source = Source(manifest, {one.volume: (one.socket, one.export) for one in views})
         self._job = _Job(snapshot, source, rt.spawn(self._copy(incident), "snapshot"))
@@ -157,7 +160,12 @@ class Keeper:
         self._job = None
         if not problem:
             created = events.SnapshotCreated(
-                group=made.group, node=rt.place, name=made.name, cut_at=made.cut_at, stored=stored
+                group=made.group,
+                node=rt.place,
+                name=made.name,
+                cut_at=made.cut_at,
+                stored=stored,
+                flush_problem=made.flush_problem,
             )
             self._cuts.record(made.group, created, incident)
         elif job.cancelled:

@@ -78,6 +78,8 @@ def kept(cluster: ClusterFile, node: str) -> list[Snapshot]:
                 cut_at=manifest.cut_at.isoformat(),
                 size=sum(volume.size for volume in manifest.volumes),
                 stored=_stored(folder),
+                flushed=manifest.flushed,
+                flush_problem=manifest.flush_problem,
             )
         except BadImage as error:
             one = replace(one, problem=f"{MANIFEST}: {error.problem}"[:200])

@@ -10,7 +10,7 @@ from typing import Literal
 import msgspec
 
 from holdfast.errors import HoldfastError
-from holdfast.local import rehearsing
+from holdfast.local import absent, rehearsing
 from holdfast.local.files import replace_atomically
 
 HOST_WIDE = Path("/run/holdfast/volumes")
@@ -114,6 +114,16 @@ def attached_at() -> dict[str, int]:
     that was attached anew has another time."""
     notes = (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json"))
     return _paths(notes)
+
+
+def of_volume(volume: str) -> Iterator[Attachment]:
+    """Yield the attachments of a volume in this user's usual places. Raises OSError."""
+    folders = [HOST_WIDE, *absent.glob(HOST_WIDE.parent, "filesystems/*")]
+    if os.geteuid() != 0:
+        folders = [Path(f"/run/user/{os.geteuid()}/holdfast/volumes")]
+    for folder in folders:
+        with absent.may_be_absent(), suppress(msgspec.DecodeError):
+            yield msgspec.json.decode((folder / f".{volume}.json").read_bytes(), type=Attachment)
 
 
 def rehearsed_paths() -> set[str]:
