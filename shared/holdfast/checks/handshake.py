@@ -16,8 +16,8 @@ from holdfast.http_client import unverified
 from holdfast.kinds.section import HandshakeCheck
 from holdfast.wire.behaviour import Opening
 
-GREETS_WITHIN, ANSWERS_WITHIN = 1.5, 4.0
-"""Seconds, while the protocol is unknown."""
+GREETS_WITHIN, AGREES_WITHIN, ANSWERS_WITHIN = 1.5, 2.5, 10.0
+"""Seconds for a greeting, for TLS and for HTTP, whose first answer after a start can be slow."""
 _STATUS = re.compile(rb"HTTP/1\.\d ([1-5]\d\d)")
 _CODE = re.compile(rb"\d{3}(?=[ -])|(\+|-|\* )(OK|ERR|BYE)")
 _OK, _BAD_REQUEST = 200, 400
@@ -61,7 +61,7 @@ async def discover(host: str, port: int, *, may_greet: bool = True) -> Opening:
     plain = await spoken(tls=False)
     if plain not in (Opening(), Opening(status=_BAD_REQUEST)):
         return plain
-    if not (await repeat(host, port, Opening(tls=True), ANSWERS_WITHIN)).tls:
+    if not (await repeat(host, port, Opening(tls=True), AGREES_WITHIN)).tls:
         return plain
     return msgspec.structs.replace(await spoken(tls=True), tls=True)
 
