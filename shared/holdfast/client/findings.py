@@ -287,7 +287,7 @@ def _describe_local_data(group: GroupStatus, resource: str, data: str) -> str:
     if group.phase != "active":
         return text
     back = f"holdfast switchover {group.group} --to {node}"
-    return f"{text}. Bring the group back to that data first, with `{back}`"
+    return f"{text}. First bring the group back to that data, when {node} is up: `{back}`"
 
 
 def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterator[Finding]:

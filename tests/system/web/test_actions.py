@@ -8,8 +8,10 @@ import pytest
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
+from holdfast.client.groups import require_unmoved
 from holdfast.client.notifier import open_troubles
 from holdfast.client.sign_in import NOBODY
+from holdfast.errors import HoldfastError
 from holdfast.keys import confirmation
 from holdfast.wire import Begun, Refused, StatusRequest
 from tests.support.cluster import eventually
@@ -120,11 +122,15 @@ async def test_an_outdated_dialog_moves_nothing(tmp_path: Path) -> None:
         ):
             await browser.click(button)
             await browser.shows("#preview", "ledger moves from")
+            shown = await cluster.status_where(lambda now: now.groups[0].runs, "ledger runs")
+            await require_unmoved(cluster.operator, shown.groups)
             for node in moves:  # another operator
                 code, said = await cluster.command("switchover", "ledger", "--to", node)
                 assert code == 0, said
             before = await cluster.status_where(lambda now: now.groups[0].runs, "ledger runs")
-            await browser.click("#run:enabled")
+            with pytest.raises(HoldfastError):  # as a command that has shown a plan
+                await require_unmoved(cluster.operator, shown.groups)
+            await browser.click("#run")
             await browser.shows("#result", "you saw ledger on")
             after = await cluster.status_where(lambda _: True, "a leader")
             assert (after.groups[0].epoch, after.marks) == (before.groups[0].epoch, [])
