@@ -92,6 +92,8 @@ def coded_texts(name: str) -> Iterator[tuple[Code, str]]:
     for node in ast.walk(tree):
         match node:
             case ast.Call(func=ast.Name("Coded"), args=[text, ast.Attribute(attr=code)]):
+                if Code.__members__.get(code) not in PHRASED:
+                    continue
                 if isinstance(text, ast.Name):
                     before = [
                         assignment
@@ -110,7 +112,7 @@ def coded() -> list[tuple[Code, str]]:
         for file in package.rglob("*.py"):
             if "Coded(" in file.read_text():
                 found += coded_texts(".".join(file.relative_to(package).with_suffix("").parts))
-    return [(code, text) for code, text in found if code in PHRASED]
+    return found
 
 
 def test_the_copied_phrases_are_in_the_released_source():

@@ -16,9 +16,8 @@ from holdfast.events.incidents import IncidentOpened, IncidentResolved, Incident
 from holdfast.events.notices import IncidentAcknowledged, NoticeIssued
 from holdfast.events.ownership import LeaderElected
 from holdfast.events.policies import MaintenanceBegan, MaintenanceEnded, Scope
-from holdfast.events.standings import NodeState, VolumeState
+from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.storage import VolumeLossAccepted, VolumeReleased, VolumeResyncStarted
-from holdfast.events.standings import GroupState
 from holdfast.events.system import ChannelState, NotificationSent, ServiceStopped
 from holdfast.kinds.section import TcpCheck
 from holdfast.notifier.core import schedule
@@ -471,7 +470,10 @@ def test_a_lasting_difference_or_local_data_is_told_once(people: Listener, probe
 def test_local_data_is_not_resolved_when_its_group_leaves_the_node(people: Listener) -> None:
     of_group(people, "local-data", Health.DEGRADED)
     people.wait(2 * HOUR, step=600)
-    people.hear(GroupState(group="db", state="active", node="alpha", epoch=2, since="2027-01-01T00:00:00Z"), "group/db")
+    people.hear(
+        GroupState(group="db", state="active", node="alpha", epoch=2, since="2027-01-01T00:00:00Z"),
+        "group/db",
+    )
     people.wait(HOUR, step=600)
     assert len(people.told) == 1
     of_group(people, "local-data", Health.OK)
