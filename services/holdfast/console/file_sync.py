@@ -1,69 +1,118 @@
-"""Plans the copies that make one node's files equal to another's, and describes them. Pure."""
+"""Has the nodes carry out the steps of `holdfast group sync`, and passes the files between them.
 
-import base64
-import difflib
-from collections.abc import Iterator, Mapping
-from itertools import islice
+The files are encrypted from node to node, so neither the bus nor this command sees a key.
+"""
 
-from holdfast.checks.certificates import term_of
-from holdfast.console.deploy.file_steps import Entry
-from holdfast.local import compared
-from holdfast.local.file_trees import is_below
+import hashlib
+from secrets import token_hex
+from typing import Any
 
-Entries = Mapping[str, Entry | None]
-MOST_LINES, LONGEST_TEXT = 40, 1 << 18
-_UNITS = ("/etc/systemd/system",)
+import msgspec
 
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.client.connection import Target, Unreachable
+from holdfast.client.recording import login
+from holdfast.errors import HoldfastError
+from holdfast.keys import operators, sealing
+from holdfast.wire import Acknowledged, Refused
+from holdfast.wire.audit import CommandRequest
+from holdfast.wire.file_sync import (
+    COMMAND,
+    MOST_BYTES,
+    PIECE_BYTES,
+    STEP_WITHIN,
+    Failed,
+    Fetch,
+    GiveKey,
+    Outcome,
+    Pack,
+    Piece,
+    Plan,
+    Replace,
+    Step,
+)
 
-def may_copy(path: str) -> bool:
-    """Return whether a file may be copied. Packages' files and a host's identity may not."""
-    return compared.is_compared(path) or (is_below(path, _UNITS) and "/../" not in path)
-
-
-def changes(source: Entries, target: Entries) -> dict[str, Entry | None]:
-    """Return the entries of `source` that `target` has otherwise."""
-    return {
-        path: entry
-        for path, entry in source.items()
-        if may_copy(path) and _identity(entry) != _identity(target.get(path))
-        if not any("special" in (side or {}) for side in (entry, target.get(path)))
-    }
-
-
-def outlasting(paths: list[str], source: Entries, target: Entries) -> list[str]:
-    """Return the paths at which `target` has a certificate that ends later than the source's."""
-    terms = {path: [term_of(_content(side, path)) for side in (source, target)] for path in paths}
-    return [path for path, (new, old) in terms.items() if new and old and old.ends > new.ends]
-
-
-def describe(path: str, source: Entries, target: Entries, *, content: bool) -> Iterator[str]:
-    """Yield what is done to a file. With `content`, its changed lines follow, but never a key's."""
-    new, old = source[path], target.get(path)
-    verb = "remove" if new is None else "add" if old is None else "replace"
-    link = f", a link to {new['link']}" if new and "link" in new else ""
-    after, before = _content(source, path), _content(target, path)
-    terms = [term_of(text) for text in (after, before)]
-    ends = " instead of ".join(f"{term.ends:%F}" for term in terms if term)
-    yield f"{verb} {path}{link}" + (f", valid until {ends}" if terms[0] else "")
-    secret = compared.is_key_file(path) or b"PRIVATE KEY" in after + before
-    binary = b"\0" in after + before or len(after + before) > LONGEST_TEXT
-    if content and not (secret or binary):
-        sides = [text.decode(errors="replace").splitlines() for text in (before, after)]
-        lines = list(islice(difflib.unified_diff(sides[0], sides[1], lineterm="", n=1), 2, None))
-        yield from (f"    {line}" for line in lines[:MOST_LINES])
-        if len(lines) > MOST_LINES:
-            yield f"    and {len(lines) - MOST_LINES} more lines"
+PIECE_WITHIN = 10.0
 
 
-def _identity(entry: Entry | None) -> object:
-    return entry and [entry.get(key) for key in ("content", "link", "mode", "user", "group")]
+class Courier:
+    """Serves one command. Every method raises HoldfastError."""
 
+    def __init__(self, bus: Bus, where: Target, group: str, source: str) -> None:
+        self._bus, self._where, self._source = bus, where, source
+        self._secret = sealing.new_secret()
+        self._common: dict[str, Any] = {"group": group, "nonce": token_hex(16)}
+        self._plans: dict[str, Plan] = {}
 
-def _content(entries: Entries, path: str) -> bytes:
-    """Return the content of a file, or of the file that a link leads to."""
-    entry = entries.get(path)
-    for _ in entries:  # links may form a loop
-        if not (entry and "link" in entry):
-            break
-        entry = entries.get(entry["leads_to"])
-    return base64.b64decode((entry or {}).get("content", ""))
+    async def plan(
+        self, node: str, files: list[str], *, named: list[str], spared: list[str], content: bool
+    ) -> Outcome:
+        """Return what a node would do with these files of the source."""
+        parcel = b""
+        if files:
+            key = await self._call(node, GiveKey(**self._common))
+            pack = Pack(
+                **self._common, target=node, key=key, files=files, named=named, spared=spared
+            )
+            parcel = await self._call(self._source, pack)
+        reader = sealing.public_key(self._secret)
+        self._plans[node] = Plan(
+            **self._common, source=self._source, parcel=parcel, reader=reader, content=content
+        )
+        return await self._outcome(node, self._plans[node])
+
+    async def replace(self, node: str, planned: Outcome) -> Outcome:
+        """Have a node carry out its plan, and return how that has ended."""
+        fields = msgspec.structs.asdict(self._plans[node])
+        return await self._outcome(node, Replace(**fields, digest=planned.digest))
+
+    async def _outcome(self, node: str, step: Plan) -> Outcome:
+        result, secrets = await self._call(node, step), self._where.secrets
+        try:
+            signed = msgspec.msgpack.decode(result, type=sealing.Signed)
+            if operators.read_register(secrets, optional=True):  # a person's folder has none
+                purpose = step.purpose(self._where.cluster.cluster.name, step.name, node)
+                sealing.verify(signed, purpose, f"recovery@{node}", secrets)
+            return msgspec.msgpack.decode(
+                sealing.unseal(signed.content, self._secret), type=Outcome
+            )
+        except msgspec.DecodeError as error:
+            cure = "run one version on every machine"
+            raise HoldfastError(f"its answer is damaged: {error}", place=node, cure=cure) from error
+
+    async def _call(self, node: str, step: Step) -> bytes:
+        body = msgspec.msgpack.encode(step)
+        digest = hashlib.sha256(body).hexdigest()
+        for offset in range(0, len(body), PIECE_BYTES):
+            piece = Piece(digest=digest, offset=offset, content=body[offset : offset + PIECE_BYTES])
+            await self._ask(node, piece, Acknowledged, PIECE_WITHIN)
+        arguments = {"group": step.group, "step": step.name, "digest": digest}
+        request = CommandRequest(operator=login(), command=COMMAND, arguments=arguments)
+        await self._ask(node, request, Acknowledged, 2 * STEP_WITHIN + PIECE_WITHIN)
+        result = bytearray()
+        for offset in range(0, MOST_BYTES, PIECE_BYTES):
+            piece = await self._ask(node, Fetch(digest=digest, offset=offset), Piece, PIECE_WITHIN)
+            result += piece.content
+            if len(piece.content) < PIECE_BYTES:
+                break
+        return bytes(result)
+
+    async def _ask(self, node: str, request: msgspec.Struct, answer: Any, within: float) -> Any:
+        subject = subjects.recovery_admin(node)
+        try:
+            reply = await self._bus.request(
+                subject, request, answer | Failed | Refused, timeout=within
+            )
+        except BusError as error:
+            cure = (
+                f"see `holdfast status` for whether {node} is up and has 2.0.0 or later, and run "
+                "the command again; a node has either all the old files or all the new ones"
+            )
+            raise Unreachable(error.problem, place=node, cure=cure) from error
+        if isinstance(reply, Failed):
+            raise HoldfastError(reply.problem, place=node, cure=reply.cure)
+        if isinstance(reply, Refused):
+            cure = "see `holdfast status`, and run the command again"
+            raise HoldfastError(reply.reason, place=node, cure=cure)
+        return reply

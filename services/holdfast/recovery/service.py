@@ -28,7 +28,7 @@ from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.core.resume import LEASE_PASSED
-from holdfast.recovery.shell import schedulers
+from holdfast.recovery.shell import file_sync, schedulers
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.domains import Domains
 from holdfast.recovery.shell.emitter import Emitter
@@ -138,6 +138,7 @@ class Recovery:
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, lambda: self._lease.tenure.act_until, self._emitter)
         self._domains = Domains(rt.place, self._emitter.emit)
+        self._file_sync = file_sync.FileSync(rt, self._actors, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._questions = Questions(rt, self._actors, self._releases.pending)
         self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
@@ -187,6 +188,7 @@ class Recovery:
             self._rt.spawn(self._reporter.run_pulse(), "pulse"),
             self._rt.spawn(self._reporter.run_watch(), "watch"),
             self._rt.spawn(self._reporter.run_lease(), "lease of volumes"),
+            self._rt.spawn(self._file_sync.undo_unfinished(), "unfinished sync"),
             self._rt.spawn(self._listen(), "listen"),
             self._rt.spawn(self._roles.run(), "changes of role"),
             answers,
@@ -217,7 +219,9 @@ class Recovery:
         await self._rt.bus.serve(self._subject, requests, self._on_request)
         asked = RehearseRequest | FollowRequest | Offer | DefineRequest | LogsRequest
         admin = subjects.recovery_admin(self._rt.place)
-        await self._rt.bus.serve(admin, asked, self._on_operator, Gate(self._rt))
+        await self._rt.bus.serve(
+            admin, asked | file_sync.Request, self._on_operator, Gate(self._rt)
+        )
         await self._rt.bus.serve(subjects.flush(self._rt.place), FlushRequest, self._flushes.serve)
 
     async def _on_operator(self, request: Any) -> Message:
@@ -225,6 +229,8 @@ class Recovery:
             return await log_reading.answer(self._rt.home.state, log_reading.NODE_FOLDERS, request)
         if isinstance(request, Offer | DefineRequest):
             return await self._domains.serve(request)
+        if isinstance(request, file_sync.Request):
+            return await self._file_sync.serve(request)
         return await self._rehearsals.serve(request)
 
     async def _on_request(self, request: Any) -> Message | None:
@@ -254,6 +260,8 @@ class Recovery:
             return None  # it goes on with a new file in a moment: ask again
         if order.action == "start" and not self._groups.knows_times(order.group):
             return None  # a start would be cut short by the default times: ask again
+        if order.action == "start" and self._file_sync.is_changing(order.group):
+            return None  # its files are whole in a moment: ask again
         leaving = self._leaving.reason
         unarmed = "" if leaving else NOT_ARMED
         received = OrderReceived(order, self._lease.tenure.act_until, unarmed, leaving)

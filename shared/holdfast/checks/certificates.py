@@ -24,15 +24,18 @@ class Term(NamedTuple):
     ends: datetime
 
 
-async def shown(host: str, port: int) -> bytes | None:
-    """Return the certificate of a TLS port in DER, or None if the handshake fails."""
+async def shown(host: str, port: int, name: str | None = None) -> bytes | None:
+    """Return the certificate of a TLS port in DER, or None if the handshake fails.
+
+    `name` is the server name to ask for.
+    """
     with contextlib.suppress(OSError):  # TimeoutError is one
         async with asyncio.timeout(WITHIN):
             addresses, _ = await resolve(host, WITHIN)
             _, writer = await asyncio.open_connection(sock=await connect(addresses, port))
             plain = writer.transport
             try:
-                await writer.start_tls(unverified())
+                await writer.start_tls(unverified(), server_hostname=name)
                 der: bytes | None = writer.get_extra_info("ssl_object").getpeercert(True)
                 return der
             finally:

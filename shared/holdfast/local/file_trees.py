@@ -1,7 +1,7 @@
 """Lists files of the host, and follows links, without touching certain folders."""
 
 import os
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from holdfast.local import image
@@ -17,17 +17,48 @@ class Followed(NamedTuple):
     link: str
 
 
-def follow(path: str, avoided: Sequence[str] = ()) -> Followed:
-    """Like realpath, but ends at the first of the `avoided` folders, whose storage may hang."""
+def read_link(path: str) -> str:
+    """Return what a link of the host holds; empty if the path is no link."""
+    try:
+        return os.readlink(image.host_root() + path)
+    except (OSError, ValueError):
+        return ""
+
+
+def route(
+    path: str, avoided: Sequence[str] = (), read: Callable[[str], str] = read_link
+) -> list[str]:
+    """Return each link on the way along a path, and then where the path leads.
+
+    The way ends at the first of the `avoided` folders, whose storage may hang.
+    """
     at, waiting, links = "/", path.split("/"), list[str]()
     while waiting and len(links) < MOST_LINKS and not is_below(at, avoided):
         step = os.path.normpath(os.path.join(at, waiting.pop(0)))
-        if target := "" if is_below(step, avoided) else _read_link(step):
+        if target := "" if is_below(step, avoided) else read(step):
             links.append(step)
             at, waiting = "/" if target.startswith("/") else at, [*target.split("/"), *waiting]
         else:
             at = step
-    return Followed(at, links[0] if links else "")
+    return [*links, at]
+
+
+def follow(path: str, avoided: Sequence[str] = ()) -> Followed:
+    """Like realpath, but ends at the first of the `avoided` folders."""
+    *links, target = route(path, avoided)
+    return Followed(target, links[0] if links else "")
+
+
+def is_file(path: str, avoided: Sequence[str] = ()) -> bool:
+    """Return whether a path leads to a regular file outside the `avoided` folders."""
+    target = follow(path, avoided).target
+    return not is_below(target, avoided) and os.path.isfile(image.host_root() + target)
+
+
+def listed(folder: str, avoided: Sequence[str] = ()) -> list[str]:
+    """Return the paths in a folder of the host, in order."""
+    target = follow(folder, avoided).target
+    return [] if is_below(target, avoided) else sorted(entries(folder, image.host_root() + target))
 
 
 def files(paths: Collection[str], avoided: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
@@ -43,7 +74,7 @@ def files(paths: Collection[str], avoided: Sequence[str] = ()) -> Iterator[tuple
             continue
         if os.path.isfile(real := image.host_root() + target):
             yield path, real
-        elif path in paths or not _read_link(path):
+        elif path in paths or not read_link(path):
             waiting += sorted(entries(path, real), reverse=True)
 
 
@@ -58,10 +89,3 @@ def entries(folder: str, real: str) -> list[str]:
 def is_below(path: str, folders: Iterable[str]) -> bool:
     """Whether a path is one of the folders, or lies in one. Pure."""
     return any(within(path, folder) for folder in folders)
-
-
-def _read_link(path: str) -> str:
-    try:
-        return os.readlink(image.host_root() + path)
-    except (OSError, ValueError):
-        return ""

@@ -173,6 +173,11 @@ def is_configuration(path: str) -> bool:
     return bool(named) and not _OF_THE_HOST.fullmatch(path)
 
 
+def is_folder_of_many(folder: str) -> bool:
+    """Return whether a folder in /etc holds the files of many programs. Pure."""
+    return folder.removeprefix("/etc/") in _OF_MANY
+
+
 def configuration_around(file: str) -> str:
     """The program's whole folder in /etc, where links often decide what is read. Pure."""
     source, ending = os.path.splitext(file)

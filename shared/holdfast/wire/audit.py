@@ -55,7 +55,10 @@ class LossRequest(Change, frozen=True, kw_only=True, tag="acknowledge_loss"):
 
 
 class CommandRequest(Change, frozen=True, kw_only=True, tag="command"):
-    """Records a command that worked beside the bus, or its reason. Nothing else happens."""
+    """A notifier records a command that worked beside the bus, or its reason, and does no more.
+
+    Recovery takes this request for a step of `holdfast.wire.file_sync`.
+    """
 
     command: Annotated[str, Meta(max_length=100, pattern="^(replace$|rescue$|rebuild$|holdfast )")]
     arguments: Annotated[dict[Name, Reason], Meta(max_length=8)]

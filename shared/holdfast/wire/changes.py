@@ -49,6 +49,8 @@ QUESTIONS = frozenset(
         "snapshots",
         "status",
         "survey_request",
+        "sync_fetch",
+        "sync_piece",
         "troubles",
         "try",
         "views",

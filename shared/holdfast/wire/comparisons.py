@@ -22,8 +22,12 @@ OF_DOMAIN, ELEMENT = " of the domain ", "<"
 """Joins a guest's setting and its domain's name; and how the name of a part of its XML begins."""
 READ = "the file "
 """How the name of a file begins that is compared only because a service was seen to read it."""
+RIGHTS = "the permissions of "
+"""How the name of a folder's setting begins, and that of a difference in owner, mode or ACL."""
+HOSTS_OWN = "own"
+"""The `Setting.common` of a file that has nothing that the nodes should share."""
 MOST_READ = 48
-MOST_FILES, LONGEST_PATH = 32, 200
+MOST_FILES, LONGEST_PATH = 400, 200
 """Of the differing files that are named for one standby."""
 MOST_PARTS = 64
 Parts = Annotated[list[str], Meta(max_length=MOST_PARTS)]
@@ -56,6 +60,10 @@ class Setting(msgspec.Struct, frozen=True, array_like=True):
     value: str
     lines: int = 0
     """Of a file, the sum of its lines' digests: one edit changes that alike on every node."""
+    rights: str = ""
+    """The digest of a file's owner, mode and ACL. Empty from 1.1.0, like `common`."""
+    common: str = ""
+    """The digest of a file without comments, secrets, and the names and addresses of hosts."""
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -64,7 +72,10 @@ class Settings(msgspec.Struct, frozen=True):
     named: dict[str, Setting]
     complete: bool = True
     anywhere: bool = False
-    """The node also describes certificates, and the files that are read outside /etc (1.1.0)."""
+    """The node is of 1.1.0, and has certificates in `named`."""
+    further: dict[str, Setting] | None = None
+    """Certificates, keys, certbot's files and folders. Since 2.0.0, which finds more of them than
+    1.1.0: a leader of that version would report them as missing on a node of its own."""
 
 
 class Replicas(msgspec.Struct, frozen=True, kw_only=True):

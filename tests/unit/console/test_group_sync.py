@@ -1,6 +1,5 @@
-"""Which files the nodes are compared in, how they are copied, and when a certificate is told."""
+"""Which files the nodes are compared in, which are copied, and when a certificate is told."""
 
-import os
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -8,16 +7,14 @@ from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from holdfast.checks.certificates import Term, term_of, worse
-from holdfast.console import file_sync
 from holdfast.console.commands import group_sync
-from holdfast.console.deploy import file_steps
-from holdfast.console.deploy.machine import Failed
 from holdfast.console.protect.reachability import Trial
 from holdfast.events.fields import Health, Layer
 from holdfast.failover_decider.core import differences
 from holdfast.local import compared
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.service_certificates import judge
+from holdfast.recovery.sync.entries import Scope
 from holdfast.structs import replace
 from holdfast.wire.behaviour import Certificate
 from holdfast.wire.comparisons import READ, Described, Setting, Settings
@@ -62,7 +59,7 @@ def test_a_file_is_compared_wherever_it_lies(path):
 )
 def test_the_identity_of_a_host_and_its_programs_are_neither_compared_nor_copied(path):
     assert not compared.is_compared(path)
-    assert not file_sync.may_copy(path)
+    assert not Scope(configuration=[]).may_copy(path)
 
 
 @seed(1)
@@ -101,47 +98,22 @@ def test_a_file_with_an_accepted_difference_is_copied_if_it_is_named():
     assert group_sync._wanted(standby, ["/etc/web.conf"]) == ["/etc/web.conf"]
 
 
-@pytest.mark.parametrize("anywhere", [False, True])
-def test_an_earlier_version_does_not_seem_to_lack_the_certificates(anywhere):
-    new = Settings({READ + "/etc/ssl/private/a.pem": Setting("1")}, anywhere=True)
-    both = {"alpha": new, "beta": Settings({}, anywhere=anywhere)}
+KEY = {READ + "/etc/ssl/private/a.pem": Setting("1", rights="2", common="3")}
+
+
+@pytest.mark.parametrize(
+    ("other", "differs"),
+    [
+        (Settings({}, further={}), True),
+        (Settings({}, anywhere=True), False),
+        (Settings(dict.fromkeys(KEY, Setting("1")), anywhere=True), False),
+        (Settings(dict.fromkeys(KEY, Setting("4")), anywhere=True), True),
+    ],
+)
+def test_an_earlier_version_does_not_seem_to_lack_keys_or_permissions(other, differs):
+    both = {"alpha": Settings({}, further=KEY), "beta": other}
     described = {node: Described(resources={"web": settings}) for node, settings in both.items()}
-    assert bool(differences.of_standby(described, "alpha", "beta", [])) is anywhere
-
-
-@pytest.fixture
-def host(tmp_path, monkeypatch):
-    monkeypatch.setattr(file_steps, "KEPT", str(tmp_path / "kept"))
-    (tmp_path / "archive").mkdir()
-    (tmp_path / "archive/2.pem").write_bytes(b"\xff new\r\n")
-    (tmp_path / "archive/2.pem").chmod(0o640)
-    (tmp_path / "live.pem").symlink_to("archive/2.pem")
-    return tmp_path
-
-
-def test_a_link_is_copied_with_its_target_and_the_old_files_are_kept(host):
-    wanted = file_steps.read_entries([f"{host}/live.pem", f"{host}/removed"])
-    (host / "archive").rename(host / "elsewhere")
-    (host / "live.pem").unlink()
-    for name in ("live.pem", "removed"):
-        (host / name).write_text("old")
-    kept = file_steps.write_entries(wanted, "now")
-    assert os.readlink(host / "live.pem") == "archive/2.pem"
-    assert (host / "live.pem").read_bytes() == b"\xff new\r\n"
-    assert (host / "live.pem").stat().st_mode & 0o777 == 0o640
-    assert not (host / "removed").exists()
-    assert [(host / f"{kept}{host}/{n}").read_text() for n in ("live.pem", "removed")] == [
-        "old"
-    ] * 2
-
-
-def test_a_missing_account_changes_nothing(host):
-    wanted = file_steps.read_entries([f"{host}/live.pem"])
-    wanted[f"{host}/live.pem"]["user"] = "nobody-has-this-name"
-    (host / "archive/2.pem").write_text("old")
-    with pytest.raises(Failed, match="nobody-has-this-name"):
-        file_steps.write_entries(wanted, "now")
-    assert (host / "live.pem").read_text() == "old"
+    assert bool(differences.of_standby(described, "alpha", "beta", [])) is differs
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,7 @@
 """Which differences between a group's nodes are reported, from real files."""
 
+import shutil
+
 import msgspec
 import pytest
 
@@ -9,6 +11,8 @@ from holdfast.structs import replace
 from holdfast.wire import MAX_MESSAGE_BYTES, Begun, Refused
 from holdfast.wire.comparisons import LINK, PACKAGE, Compared, Described, Setting, Settings
 from tests.support.decider_world import World, cluster
+
+HOSTS = ["alpha", "beta", "gamma", "10.0.0.1", "10.0.0.2"]
 
 
 class Nodes:
@@ -28,8 +32,8 @@ class Nodes:
 
     def described(self, node):
         etc = str(self.folder / node)
-        files = reading.read_files([etc], reading.Task(moving=[], own=[f"{etc}/own"]))
-        named = {path.removeprefix(etc): Setting(*one) for path, one in files.digests.items()}
+        files = reading.read_files([etc], reading.Task(moving=[], own=[f"{etc}/own"], hosts=HOSTS))
+        named = {path.removeprefix(etc): one for path, one in files.digests.items()}
         resources = {"mail": Settings(named | self.others[node], files.complete)}
         return Described(resources=resources, accepted=self.accepted if node == "beta" else [])
 
@@ -84,10 +88,60 @@ def test_another_version_or_a_missing_link_is_never_normal(nodes):
     )
 
 
-def test_a_new_node_is_accepted_as_it_is_and_changes_nothing_for_the_others(nodes):
+@pytest.mark.parametrize(
+    ("ours", "theirs", "is_accepted"),
+    [
+        ("bind 10.0.0.1:80", "bind 10.0.0.2:80", True),
+        ("password = abc", "password = xyz", True),
+        ("$db_key = 'a';", "$db_key = 'b';", True),
+        ("id 9f86d081884c7d65", "id 60303ae22b998861", True),
+        ("# made on Monday", "", True),
+        ("server app 10.0.0.7", "server app 10.0.0.8", False),
+        ("proxy_pass shop;", "proxy_pass blog;", False),
+        ("ssl_key = /etc/a.key", "ssl_key = /etc/b.key", False),
+        ("password = abc", "", False),
+        ("listen_addresses = '*'", "#listen_addresses = 'localhost'", False),
+    ],
+)
+def test_the_first_comparison_accepts_only_names_and_secrets(nodes, ours, theirs, is_accepted):
+    nodes.append("alpha", "main.cf", ours)
+    nodes.append("beta", "main.cf", theirs)
+    assert [nodes.compare() == "" for _ in range(2)] == [is_accepted] * 2
+    assert nodes.compare(accept=True) == nodes.compare() == ""
+
+
+def test_what_an_earlier_version_has_accepted_unasked_is_reported_but_not_overwritten(nodes):
+    for node in ("alpha", "beta"):
+        nodes.append(node, "main.cf", f"relayhost = {len(node)}")
+        nodes.append(node, f"{len(node)}.cf", "a = b")
+    now = {node: nodes.described(node) for node in nodes.others}
+    earlier = {
+        node: Described(
+            resources={
+                "mail": Settings(
+                    {k: Setting(v.value, v.lines) for k, v in one.resources["mail"].named.items()}
+                )
+            }
+        )
+        for node, one in now.items()
+    }
+    nodes.accepted = differences.accepted(earlier, everything=False)
+    assert differences.of_standby(earlier, "alpha", "beta", nodes.accepted) == ""
+    assert nodes.compare()
+    found = differences.with_files(now, "alpha", "beta", nodes.accepted)
+    assert (found.files, found.own_files) == (["/5.cf"], ["/4.cf", "/main.cf"])
+
+
+def test_other_permissions_are_a_difference_from_the_start(nodes):
+    (nodes.folder / "beta/pg_hba.conf").chmod(0o400)
+    assert nodes.compare() == "beta differs from alpha in the permissions of /pg_hba.conf"
+
+
+def test_a_new_node_changes_nothing_for_the_others(nodes):
     nodes.compare()
     nodes.append("alpha", "main.cf", "relayhost = mail")
-    (nodes.folder / "gamma").mkdir()
+    shutil.copytree(nodes.folder / "alpha", nodes.folder / "gamma")
+    (nodes.folder / "gamma/main.cf").write_text("myhostname = gamma\nrelayhost = mail\n")
     nodes.others["gamma"] = {}
     assert nodes.compare("alpha", "gamma") == ""
     assert nodes.compare() == "beta differs from alpha in /main.cf"

@@ -1,45 +1,28 @@
 """`holdfast group sync`: copies the files in which a group's standbys differ from its owner."""
 
-import asyncio
 import os
 import shlex
-from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
 
 from holdfast.client.arguments import Yes
-from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected, this_place
 from holdfast.client.terminal import Console, plain
-from holdfast.console import file_sync
 from holdfast.console.commands.try_group import ask_nodes
-from holdfast.console.config import verified
-from holdfast.console.deploy import file_steps, home
-from holdfast.console.deploy.remote import Remote
+from holdfast.console.file_sync import Courier
 from holdfast.console.frame.endings import Refusal, Unchanged, confirm, require_terminal
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.kinds.folders.task import printable
-from holdfast.local.compared import is_key_file
 from holdfast.local.file_trees import is_below
 from holdfast.wire import Refused, TryReply
 from holdfast.wire.comparisons import with_cure
+from holdfast.wire.file_sync import Outcome
 from holdfast.wire.replies import Tried
 
-
-@dataclass(frozen=True)
-class _Copy:
-    """What one node gets."""
-
-    remote: Remote
-    source: file_sync.Entries
-    target: file_sync.Entries
-
-    @property
-    def changes(self) -> dict[str, file_steps.Entry | None]:
-        return file_sync.changes(self.source, self.target)
+THIS_NODE = "."
 
 
 @framed
@@ -54,10 +37,11 @@ async def sync(
     yes: Yes = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Copy the files in which a group's standbys differ from its owner, over ssh.
+    """Copy the files in which a group's standbys differ from its owner.
 
-    The command shows the differences, and asks you to confirm. Each node keeps the files that are
-    replaced, in /var/lib/holdfast-replaced. Nothing is restarted or reloaded.
+    The command shows the differences, and asks you to confirm. A certificate comes with its key
+    and with certbot's files. Each node tests the result, reloads its running instance, and goes
+    back to the old files if that fails. It keeps them in /var/lib/holdfast-replaced.
 
     The command exits with 0 if the nodes are equal afterwards, in the given paths or in all that is
     compared. It exits with 1 if it refuses or a difference remains, and 2 after an error.
@@ -67,46 +51,53 @@ async def sync(
     group
         The group, which must be running.
     paths
-        Copy only the differing files in these files and folders.
+        Copy only the differing files in these files and folders, and what belongs to them.
     source
-        The node whose files are copied to the others. The default is the owner.
+        The node whose files are copied, or `.` for this one. The default is the owner.
     ssh_user
-        The ssh user, who must be root or able to use sudo. The default is that of `deploy`.
+        Has no effect, because the command does not use ssh.
     dry_run
         Show the differences, and change nothing.
     """
     require_terminal(unless=yes or dry_run)
-    console, only = plain(), list(map(os.path.abspath, map(str, paths)))
-    user = ssh_user or home.ssh_user(which.state)
-    home.Settings(ssh_user=user).check()
-    async with connected(which) as bus:
+    console, only, where = plain(), list(map(os.path.abspath, map(str, paths))), which.find()
+    is_chosen = source not in (None, THIS_NODE)
+    source = this_place().get("PLACE", source) if source == THIS_NODE else source
+    async with connected(where) as bus:
         nodes = _nodes(group, await ask_nodes(bus, group), source)
-        cluster = (await verified.fetch(bus, which.find())).cluster()
-        remotes = {name: Remote(name, cluster.nodes[name].address, user) for name in nodes}
-        giver = remotes[source or next(name for name, node in nodes.items() if node.runs)]
-        wanted = {name: _wanted(node, only) for name, node in nodes.items()}
-        if not nodes[giver.place].runs:  # the standbys were compared with the owner
-            wanted = dict.fromkeys(nodes, wanted[giver.place])
+        giver = source or next(name for name, node in nodes.items() if node.runs)
+        courier = Courier(bus, where, group, giver)
         own = {path for node in nodes.values() for path in (*node.own_files, *node.kept_files)}
-        planned = (
-            _plan(giver, remotes[name], files, spared=own - {*only})
-            for name, files in wanted.items()
-            if files
-        )
-        copies = [copy for copy in await asyncio.gather(*planned) if copy.changes]
-        for copy in copies:
-            _show(console, giver.place, copy, content=not yes)
-        if copies:
-            refused = source is None and _refuse_older(console, group, giver.place, copies)
-            await confirm("Copy them?", yes=yes, dry_run=dry_run, refused=refused)
-            await _carry_out(console, copies)
+        spared, plans = sorted(own - {*only}), {}
+        for name, node in nodes.items():
+            if _is_compared(node):
+                # The standbys were compared with the owner, and not with each other.
+                files = _wanted(node if nodes[giver].runs else nodes[giver], only)
+                files = [] if name == giver else files
+                plans[name] = await courier.plan(
+                    name, files, named=only, spared=spared, content=not yes
+                )
+        outcomes = {name: plan for name, plan in plans.items() if not plan.lines}
+        plans = {name: plan for name, plan in plans.items() if plan.lines}
+        if plans:
+            refusals = _show(console, giver, plans)
+            refusals += [] if is_chosen else _older(group, giver, plans)
+            for text in refusals:
+                console.print(printable(f"refused: {text}"), style="bold red")
+            await confirm("Go ahead?", yes=yes, dry_run=dry_run, refused=bool(refusals))
+            for name, plan in plans.items():
+                outcomes[name] = await courier.replace(name, plan)
+                _report(console, name, outcomes[name])
+            if all(outcomes[name].problems for name in plans):
+                raise Refusal
             nodes = _nodes(group, await ask_nodes(bus, group), source)
-    remaining = [text for node in nodes.values() for text in _remaining(group, node, only)]
+    remaining = [f"on {name}, {text}" for name, done in outcomes.items() for text in done.warnings]
+    remaining += [text for node in nodes.values() for text in _remaining(group, node, only)]
     for text in remaining:
         console.print(printable(f"! {text}"), style="yellow")
-    if not (copies or remaining):
+    if not (plans or remaining):
         raise Unchanged(f"the nodes of {group} are equal; nothing is changed")
-    return 1 if remaining else 0
+    return 1 if remaining or any(done.problems for done in outcomes.values()) else 0
 
 
 def _nodes(group: str, reply: TryReply | Refused, source: str | None) -> dict[str, Tried]:
@@ -121,56 +112,48 @@ def _nodes(group: str, reply: TryReply | Refused, source: str | None) -> dict[st
     return nodes
 
 
+def _is_compared(node: Tried) -> bool:
+    return node.differs is not None and bool(node.differs or node.runs or not node.unable)
+
+
 def _wanted(node: Tried, only: Sequence[str]) -> list[str]:
     """Return a node's files to replace. Those with lines of its own must be named themselves."""
     files = [path for path in node.files if not only or is_below(path, only)]
-    named = {*node.own_files, *node.kept_files} & {*only}
-    return [*filter(file_sync.may_copy, [*files, *named])]
+    return [*files, *sorted({*node.own_files, *node.kept_files} & {*only})]
 
 
-async def _plan(giver: Remote, taker: Remote, files: list[str], *, spared: set[str]) -> _Copy:
-    """Read the files on both nodes. A link may lead to one of `spared`, which stays as it is."""
-    if taker == giver:
-        return _Copy(taker, {}, {})
-    source = await giver.run(file_steps.read_entries, files)
-    target = await taker.run(file_steps.read_entries, [*source])
-    return _Copy(taker, source | {path: target.get(path) for path in spared & {*source}}, target)
-
-
-def _show(console: Console, giver: str, copy: _Copy, *, content: bool) -> None:
-    """Print the plan for one node. A hook's output is logged, so it gets no file's content."""
-    console.print(f"from {giver} to {copy.remote.place}:", style="bold")
-    for path in copy.changes:
-        for line in file_sync.describe(path, copy.source, copy.target, content=content):
+def _show(console: Console, giver: str, plans: Mapping[str, Outcome]) -> list[str]:
+    """Print each node's plan, and return what speaks against the plans."""
+    for name, plan in plans.items():
+        console.print(f"on {name}:" if name == giver else f"from {giver} to {name}:", style="bold")
+        for line in plan.lines:
             console.print(printable(f"  {line}"))
+    return [f"on {name}, {text}" for name, plan in plans.items() for text in plan.problems]
 
 
-def _refuse_older(console: Console, group: str, giver: str, copies: Sequence[_Copy]) -> bool:
-    """Print a refusal if a standby has the newer certificate, and return whether it does."""
-    for copy in copies:
-        if newer := file_sync.outlasting([*copy.changes], copy.source, copy.target):
-            taker, keys = copy.remote.place, filter(is_key_file, copy.changes)
-            command = shlex.join(["holdfast", "group", "sync", group, *sorted({*newer, *keys})])
-            refusal = (
-                f"refused: {newer[0]} lasts longer on {taker} than on {giver}: choose with "
-                f"`{command} --from {taker}` or `{command} --from {giver}`"
+def _older(group: str, giver: str, plans: Mapping[str, Outcome]) -> list[str]:
+    """Return a refusal for each standby that has the newer certificate."""
+    refusals = []
+    for name, plan in plans.items():
+        if plan.newer:
+            command = shlex.join(["holdfast", "group", "sync", group, *sorted(plan.newer)])
+            refusals.append(
+                f"{plan.newer[0]} lasts longer on {name} than on {giver}: choose with "
+                f"`{command} --from {name}` or `{command} --from {giver}`"
             )
-            console.print(printable(refusal), style="bold red")
-            return True
-    return False
+    return refusals
 
 
-async def _carry_out(console: Console, copies: Sequence[_Copy]) -> None:
-    stamp = f"{datetime.now(UTC):%Y-%m-%dT%H%M%S.%fZ}"
-    for copy in copies:
-        kept = await copy.remote.run(file_steps.write_entries, copy.changes, stamp)
-        old = f"; the old ones are in {kept}" if kept else ""
-        console.print(f"{copy.remote.place} has the files{old}")
+def _report(console: Console, node: str, outcome: Outcome) -> None:
+    for line in outcome.lines:
+        console.print(printable(f"{node} {line}"))
+    for text in outcome.problems:
+        console.print(printable(f"refused: {node} keeps its old files: {text}"), style="bold red")
 
 
 def _remaining(group: str, node: Tried, only: Sequence[str]) -> list[str]:
     """Return a sentence for each difference of a node that the command should have ended."""
-    if node.differs is None or (node.unable and not node.differs and not node.runs):
+    if not _is_compared(node):
         return [f"{node.node} could not be compared: {node.unable or 'it did not answer in time'}"]
     found = [
         f"{path} differed on {node.node} before, and may have settings for that node alone: edit "
@@ -179,6 +162,6 @@ def _remaining(group: str, node: Tried, only: Sequence[str]) -> list[str]:
         if not only or is_below(path, only)
     ]
     files = [path for path in node.files if not only or is_below(path, only)]
-    if files or (node.differs and not only and not found):
+    if node.differs and (files or not (only or found)):
         found.append(with_cure(group, node.differs))
     return found

@@ -17,7 +17,6 @@ from holdfast.console.deploy import (
     containers,
     disaster_steps,
     engine,
-    file_steps,
     installer,
     key_steps,
     machine,
@@ -34,7 +33,7 @@ WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
 MODULES = (
     *(files, disk_reserve, local_machine),
     *(machine, wheels, key_steps, steps, releases, installer),
-    *(engine, project, containers, disaster_steps, file_steps),
+    *(engine, project, containers, disaster_steps),
 )
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.

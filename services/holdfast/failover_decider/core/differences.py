@@ -1,9 +1,8 @@
 """Finds how the standbys of a group have come to differ from its owner. Pure.
 
 Hosts that were installed separately differ from the start, in generated passwords and host names.
-So the differences that two nodes have at their first comparison count as accepted, except
-in packages, links, what an operator wrote into a guest's definition, and the files of which the
-plan of `protect` could not warn, since only their use has shown them.
+A difference that two nodes have at their first comparison is accepted if those explain it. Any
+other one is reported, but its file counts as the node's own, which no copy replaces unasked.
 """
 
 import hashlib
@@ -14,6 +13,7 @@ from typing import NamedTuple
 from holdfast.local.compared import is_setting
 from holdfast.wire.comparisons import (
     ELEMENT,
+    HOSTS_OWN,
     LINK,
     LONGEST_PATH,
     MOST_ACCEPTED,
@@ -21,11 +21,14 @@ from holdfast.wire.comparisons import (
     MOST_READ,
     PACKAGE,
     READ,
+    RIGHTS,
     Described,
     Setting,
+    Settings,
 )
 
 MOST_NAMED, LONGEST = 3, 300
+_OF_CONTAINERS = ("the image ", "the command of ")
 
 
 class Difference(NamedTuple):
@@ -37,11 +40,20 @@ class Difference(NamedTuple):
     name: str
     apart: str = ""
     """If both nodes have the setting, a mark that outlasts edits. It is accepted with `digest`."""
+    unexplained: bool = False
+    """The nodes differ in more than their names and secrets."""
+    lacking: str = ""
+    """The node that does not have the setting."""
+
+    @property
+    def silencer(self) -> str:
+        """The digest that ends the report. 1.1.0 accepted unexplained differences by `digest`."""
+        return _digest(self.digest, "confirmed") if self.unexplained else self.digest
 
     @property
     def file(self) -> str:
         """The path, if the setting is a file."""
-        path = self.name.removeprefix(READ)
+        path = self.name.removeprefix(RIGHTS).removeprefix(READ)
         return path if path.startswith("/") and len(path) <= LONGEST_PATH else ""
 
 
@@ -70,6 +82,7 @@ def accepted(nodes: Mapping[str, Described], *, everything: bool) -> list[str]:
             for found in _between(nodes, resource, first, second):
                 if everything or found.digest in before or (is_new and found.may_be_normal):
                     present.append(found.digest)
+                    present += [found.silencer] * (everything or found.silencer in before)
                     marks += [found.apart] if found.file and found.apart else []
             marks += _equal_again(nodes, resource, first, second, before)
     return list(dict.fromkeys([*present, *marks, *before]))[:MOST_ACCEPTED]
@@ -90,10 +103,10 @@ def of_standby(
     if owner not in nodes or not (shared := _shared(nodes, owner, standby)):
         return None
     found = (one for name in shared for one in _between(nodes, name, *sorted([owner, standby])))
-    phrases = list(dict.fromkeys(one.phrase for one in found if one.digest not in silent))
+    phrases = list(dict.fromkeys(one.phrase for one in found if one.silencer not in silent))
     if not phrases:
         return "" if nodes[owner].resources.keys() == nodes[standby].resources.keys() else None
-    phrases.sort(key=lambda phrase: phrase.startswith(("/", READ)))  # a package explains its files
+    phrases.sort(key=lambda phrase: phrase.startswith(("/", READ, RIGHTS)))  # packages go first
     named, more = ", ".join(phrases[:MOST_NAMED])[:LONGEST], len(phrases) - MOST_NAMED
     return f"{standby} differs from {owner} in {named}" + (f" and {more} more" if more > 0 else "")
 
@@ -104,10 +117,10 @@ def with_files(
     """Return the sentence of `of_standby`, together with the files that it is about."""
     if (differs := of_standby(nodes, owner, standby, silent)) is None:
         return Standby(None)
-    own, files = _own_files(nodes, silent), dict[str, None]()
+    own, files = _own_files(nodes, owner, silent), dict[str, None]()
     for resource in _shared(nodes, owner, standby):
         found = _between(nodes, resource, *sorted([owner, standby]))
-        files |= {one.file: None for one in found if one.file and one.digest not in silent}
+        files |= {one.file: None for one in found if one.file and one.silencer not in silent}
     return Standby(
         differs,
         files=[path for path in files if path not in own][:MOST_FILES],
@@ -116,14 +129,17 @@ def with_files(
     )
 
 
-def _own_files(nodes: Mapping[str, Described], silent: Collection[str]) -> set[str]:
-    """Return the files in which any two nodes were accepted to differ, and still do."""
+def _own_files(nodes: Mapping[str, Described], owner: str, silent: Collection[str]) -> set[str]:
+    """Return the files in which any two nodes were accepted to differ, and still do.
+
+    A file that a standby lacks is not among them, since a copy would take nothing away.
+    """
     return {
         found.file
         for first, second in combinations(sorted(nodes), 2)
         for resource in _shared(nodes, first, second)
         for found in _between(nodes, resource, first, second)
-        if found.file and found.apart
+        if found.file and (found.apart or found.lacking == owner)
         if found.digest in silent or (found.apart in silent and _joined(found.apart) not in silent)
     }
 
@@ -132,9 +148,10 @@ def _equal_again(
     nodes: Mapping[str, Described], resource: str, first: str, second: str, before: Collection[str]
 ) -> Iterator[str]:
     """Yield a mark for each file that the two nodes once had their own of, and now have alike."""
-    ours, theirs = (nodes[node].resources[resource].named for node in (first, second))
+    ours, theirs = (_all(nodes[node].resources[resource]) for node in (first, second))
     for name, setting in ours.items():
-        if theirs.get(name) == setting and (apart := _apart(name, first, second)) in before:
+        alike = name in theirs and theirs[name].value == setting.value
+        if alike and (apart := _apart(name, first, second)) in before:
             yield _joined(apart)
 
 
@@ -154,22 +171,48 @@ def _between(
     nodes: Mapping[str, Described], resource: str, first: str, second: str
 ) -> Iterator[Difference]:
     ours, theirs = nodes[first].resources[resource], nodes[second].resources[resource]
-    for name in sorted({*ours.named, *theirs.named}):
-        one, other = ours.named.get(name), theirs.named.get(name)
+    our_settings, their_settings = _all(ours), _all(theirs)
+    same_version = (ours.anywhere, ours.further is None) == (
+        theirs.anywhere,
+        theirs.further is None,
+    )
+    for name in sorted({*our_settings, *their_settings}):
+        one, other = our_settings.get(name), their_settings.get(name)
+        normal = not name.startswith((PACKAGE, LINK, ELEMENT, READ))
         if one is None or other is None:
-            has, lacks = (theirs, ours) if one is None else (ours, theirs)
-            too_old = name.startswith(READ) and has.anywhere and not lacks.anywhere
-            if lacks.complete and not too_old:
-                lacking = first if one is None else second
-                digest = _digest(name, first, second, lacking)
-                phrase = f"{name} (missing on {lacking})"
-                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT, READ)), name)
-        elif one.value != other.value:
+            lacks, lacking = (ours, first) if one is None else (theirs, second)
+            known = lacks.complete and (same_version or not name.startswith(READ))
+            if known and not name.startswith(RIGHTS):
+                common = (our_settings.get(name) or their_settings[name]).common
+                yield Difference(
+                    f"{name} (missing on {lacking})",
+                    _digest(name, first, second, lacking),
+                    normal or name.startswith(PACKAGE),
+                    name,
+                    unexplained=normal and common not in ("", HOSTS_OWN),
+                    lacking=lacking,
+                )
+            continue
+        if one.value != other.value:
             digest = _digest(name, first, second, _distance(one, other))
             versions = f" ({one.value} on {first}, {other.value} on {second})"
             phrase = name + versions if name.startswith(PACKAGE) else name
-            normal = not name.startswith((PACKAGE, LINK, ELEMENT, READ))
-            yield Difference(phrase, digest, normal, name, _apart(name, first, second))
+            unexplained = _differ(one.common, other.common) or name.startswith(_OF_CONTAINERS)
+            apart = _apart(name, first, second)
+            yield Difference(phrase, digest, normal, name, apart, normal and unexplained)
+        if _differ(one.rights, other.rights):
+            phrase = RIGHTS + name.removeprefix(RIGHTS).removeprefix(READ)
+            digest = _digest(phrase, first, second, one.rights, other.rights)
+            yield Difference(phrase, digest, False, phrase)
+
+
+def _all(settings: Settings) -> dict[str, Setting]:
+    return settings.named | (settings.further or {})
+
+
+def _differ(one: str, other: str) -> bool:
+    """Return whether two digests differ. A node of 1.1.0 sends none."""
+    return bool(one and other) and one != other
 
 
 def _distance(one: Setting, other: Setting) -> object:

@@ -77,7 +77,9 @@ class Questions:
             return await settings.observe(
                 actor.plan, (group.rehearse_without or ()) if group else ()
             )
-        described = await settings.describe(actor.plan, self._rt.state, asked.read)
+        nodes = self._rt.cluster.nodes
+        hosts = [*nodes, *(address for node in nodes.values() for address in node.all_addresses())]
+        described = await settings.describe(actor.plan, self._rt.state, asked.read, hosts)
         older.waits, read = False, actor.readiness.written.read()
         return replace(described, read=read, has_older=older.question is not None)
 

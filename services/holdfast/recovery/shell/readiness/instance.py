@@ -24,6 +24,7 @@ from holdfast.local.environment import of_resource
 from holdfast.local.program_logs import FOLLOWED, ProgramLog
 from holdfast.recovery.core.instances import Verdict, worst
 from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.readiness.outdated import watch_certificates
 from holdfast.structs import replace
 from holdfast.wire.pulses import Instance
 
@@ -43,10 +44,12 @@ class InstanceWatch:
 
     def __init__(self, plan: GroupPlan, changed: Callable[[], None]) -> None:
         self._changed = changed
+        self._look_again = asyncio.Event()
         self._watches: list[Callable[[Note], Awaitable[None]]] = []
         if followed := plan.follows:
             if followed.unit:
                 self._watches.append(partial(_watch_unit, unit_of(followed)))
+                self._watches.append(partial(watch_certificates, plan, self._look_again))
             if followed.process:
                 self._watches.append(partial(_watch_process, followed.process))
             log = ProgramLog(plan.group, FOLLOWED)
@@ -64,6 +67,10 @@ class InstanceWatch:
         if not self.report or self.report.state is Health.OK:
             return Health.OK, "its instance works again" if self.report else "it follows nothing"
         return self.report.state, self.report.problem
+
+    def files_changed(self) -> None:
+        """Have the served certificates compared with the files again."""
+        self._look_again.set()
 
     def signalled(self, draft: Draft) -> None:
         """Take the event that has reported the present state, so that a move can cite it."""

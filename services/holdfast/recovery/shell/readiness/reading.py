@@ -6,7 +6,6 @@ task is JSON in the variable TASK, and its result is the last line of its output
 
 import asyncio
 import contextlib
-import hashlib
 import os
 import re
 import sys
@@ -17,11 +16,21 @@ import msgspec
 
 from holdfast.kinds.systemd import packages
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import cgroup, compared, file_trees, image, mounts, proctable, replicas, written
+from holdfast.local import (
+    certbot,
+    cgroup,
+    compared,
+    file_trees,
+    image,
+    mounts,
+    proctable,
+    replicas,
+    written,
+)
 from holdfast.local.file_trees import is_below
-from holdfast.recovery import behaviour
+from holdfast.recovery import behaviour, digests, served_certificates
 from holdfast.wire.behaviour import Behaviour
-from holdfast.wire.comparisons import Replicas
+from holdfast.wire.comparisons import Replicas, Setting
 
 TASK = "HOLDFAST_READING"
 NICENESS = 10
@@ -38,6 +47,8 @@ class Task(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     moving: Sequence[str]
     own: Sequence[str]
+    hosts: Sequence[str] = ()
+    """The names and addresses of the cluster's nodes."""
 
 
 class ReadFiles(Task, frozen=True, kw_only=True):
@@ -49,13 +60,14 @@ class ReadFiles(Task, frozen=True, kw_only=True):
 class Files(msgspec.Struct, frozen=True):
     """The configuration of one resource."""
 
-    digests: dict[str, tuple[str, int]]
-    """By file: the digest of its content, and the sum of its lines' digests."""
+    digests: dict[str, Setting]
     links: dict[str, str]
     """By link, the moving folder that it leads to."""
     complete: bool
-    keys: dict[str, tuple[str, int]] = {}
-    """The digests of the certificates and keys elsewhere that these files name."""
+    keys: dict[str, Setting] = {}
+    """The certificates and keys elsewhere that these files name, and certbot's files for them."""
+    folders: dict[str, Setting] = {}
+    """The service's own folders around all of those."""
 
 
 class Service(msgspec.Struct, frozen=True):
@@ -99,9 +111,15 @@ class Observe(Task, frozen=True, kw_only=True):
     unasked: list[str]
 
 
+class FindOutdated(Task, frozen=True, kw_only=True):
+    """Result: the `served_certificates.Finding` of a running unit."""
+
+    unit: str
+
+
 def read_files(paths: list[str], task: Task) -> Files:
     """Nothing on a volume or a file server is touched."""
-    avoided, digests, named = mounts.with_shared_storage(task.moving), {}, set[str]()
+    avoided, found, named = mounts.with_shared_storage(task.moving), {}, set[str]()
     files = list(islice(file_trees.files(paths, avoided), MOST_FILES))
     sources = {path for path, _ in files}
     for path, real in files:
@@ -109,13 +127,16 @@ def read_files(paths: list[str], task: Task) -> Files:
         compiled = ending in written.COMPILED and source in sources
         if not (compiled or written.is_left_over(path) or is_below(path, task.own)):
             with contextlib.suppress(OSError), open(real, "rb") as opened:
-                digests[printable(path)] = _digests(content := opened.read(MOST_BYTES))
+                content = opened.read(MOST_BYTES)
+                found[printable(path)] = digests.of_file(path, real, content, task.hosts)
                 named.update(map(os.fsdecode, _PATH.findall(content)))
     keys = {}
-    for path, real in file_trees.files(compared.keys_named_in(files, avoided), avoided):
+    in_use = [*compared.keys_named_in(files, avoided), *filter(compared.is_key_file, sources)]
+    in_use = [path for path in in_use if not is_below(path, task.own)]
+    for path, real in file_trees.files(in_use + certbot.compared_files(in_use, avoided), avoided):
         if path not in sources and not is_below(path, task.own):
             with contextlib.suppress(OSError), open(real, "rb") as opened:
-                keys[path] = _digests(opened.read(MOST_BYTES))
+                keys[printable(path)] = digests.of_file(path, real, opened.read(MOST_BYTES))
     homes = [home for home in _HOMES_OF_DATA if not is_below(home, avoided)]
     usual = [one for home in homes for one in file_trees.entries(home, image.host_root() + home)]
     ways = (file_trees.follow(one, avoided) for one in [*sorted(named)[:MOST_PATHS], *usual])
@@ -124,7 +145,8 @@ def read_files(paths: list[str], task: Task) -> Files:
         for way in ways
         if way.link and is_below(way.target, task.moving) and not is_below(way.link, task.own)
     }
-    return Files(digests, links, complete=len(files) < MOST_FILES, keys=keys)
+    folders = digests.of_folders([*found, *keys], avoided)
+    return Files(found, links, complete=len(files) < MOST_FILES, keys=keys, folders=folders)
 
 
 def find_data(task: FindData) -> dict[str, list[str]]:
@@ -241,19 +263,11 @@ def printable(path: str) -> str:
     return "".join(letter if letter.isprintable() else "?" for letter in path)
 
 
-def _digests(content: bytes) -> tuple[str, int]:
-    return _digest(content), sum(int(_digest(line)[:8], 16) for line in content.splitlines())
-
-
-def _digest(content: bytes) -> str:
-    return hashlib.sha256(content).hexdigest()[:12]
-
-
 def main() -> None:
     """Carry out the task."""
     with contextlib.suppress(PermissionError):  # the priority is lower already
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-    tasks = ReadFiles | FindData | FindOlder | FindReplicas | Observe
+    tasks = ReadFiles | FindData | FindOlder | FindReplicas | FindOutdated | Observe
     task = msgspec.json.decode(os.environ[TASK], type=tasks)
     if isinstance(task, FindOlder):
         result: object = find_older(task)
@@ -263,6 +277,8 @@ def main() -> None:
         result = find_replicas(task.question)
     elif isinstance(task, Observe):
         result = asyncio.run(_observe(task))
+    elif isinstance(task, FindOutdated):
+        result = asyncio.run(served_certificates.find_outdated(task.unit, task.moving))
     else:
         result = {name: read_files(paths, task) for name, paths in task.paths.items()}
     sys.stdout.buffer.write(b"\n" + msgspec.json.encode(result))

@@ -26,6 +26,7 @@ from holdfast.wire.comparisons import (
     MOST_ACCEPTED,
     PACKAGE,
     READ,
+    RIGHTS,
     SETTINGS_BYTES,
     Accepted,
     Compared,
@@ -53,16 +54,20 @@ def comparable(plan: GroupPlan) -> dict[str, Service]:
     }
 
 
-async def describe(plan: GroupPlan, state: Path, read: Sequence[str] = ()) -> Described:
+async def describe(
+    plan: GroupPlan, state: Path, read: Sequence[str] = (), hosts: Sequence[str] = ()
+) -> Described:
     """Without resources if they cannot be read in time. `state` is recovery's folder.
 
-    `read`: further configuration, which the group was seen to read.
+    `read`: further configuration, which the group was seen to read. `hosts`: the names and
+    addresses of the nodes.
     """
     accepted = []
     try:
         async with asyncio.timeout(WITHIN):
             accepted = await asyncio.to_thread(_load, _file(state, plan.group))
-            return Described(resources=fitting(await _settings(plan, read)), accepted=accepted)
+            resources = fitting(await _settings(plan, read, hosts))
+            return Described(resources=resources, accepted=accepted)
     except Exception as error:  # a question must not end the service that holds the lease
         _log.warning("group %s: its setup is not known: %r", plan.group, error)
         return Described(accepted=accepted)
@@ -104,17 +109,21 @@ def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
     """The settings that fit into one message. The smallest resources take their share first."""
     found, room = dict[str, Settings](), SETTINGS_BYTES
     for name, settings in sorted(resources.items(), key=lambda one: len(one[1].named)):
-        share, kept = room // (len(resources) - len(found)), {}
-        for item in settings.named.items():
-            if (size := len(msgspec.json.encode(item))) <= share:
-                kept[item[0]] = item[1]
-                share, room = share - size, room - size
-        complete = settings.complete and len(kept) == len(settings.named)
-        found[name] = Settings(kept, complete, settings.anywhere)
+        share, complete = room // (len(resources) - len(found)), settings.complete
+        named, further = dict[str, Setting](), dict[str, Setting]()
+        for given, kept in ((settings.named, named), (settings.further or {}, further)):
+            for item in given.items():
+                if (size := len(msgspec.json.encode(item))) <= share:
+                    kept[item[0]] = item[1]
+                    share, room = share - size, room - size
+            complete = complete and len(kept) == len(given)
+        found[name] = Settings(named, complete, further=further)
     return found
 
 
-async def _settings(plan: GroupPlan, seen: Sequence[str]) -> dict[str, Settings]:
+async def _settings(
+    plan: GroupPlan, seen: Sequence[str], hosts: Sequence[str]
+) -> dict[str, Settings]:
     services = comparable(plan)
     found = await asyncio.gather(*map(_setup, services.values()))
     setups = {name: one for name, one in zip(services, found, strict=True) if one is not None}
@@ -129,18 +138,20 @@ async def _settings(plan: GroupPlan, seen: Sequence[str]) -> dict[str, Settings]
         if is_compared(one) and not any(within(one, p) or within(p, one) for p in known)
     ]
     paths |= {_READ: more} if more and paths else {}
-    task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), paths=paths)
+    task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), hosts=hosts, paths=paths)
     read, resources = await reader.run(task, dict[str, Files]) if paths else {}, {}
     for name, (setup, versions) in setups.items():
         files = read.get(name, _NONE)
         named = {LINK + link: Setting(target) for link, target in files.links.items()}
         named |= {what: Setting(value) for what, value in setup.settings.items()}
         named |= {PACKAGE + package: Setting(version) for package, version in versions.items()}
-        named |= {path: Setting(*digests) for path, digests in files.digests.items()}
-        further = read[_READ] if _READ in read and name == next(iter(services)) else _NONE
-        elsewhere = files.keys | further.keys | further.digests
-        named |= {READ + p: Setting(*digests) for p, digests in elsewhere.items() if p not in named}
-        resources[name] = Settings(named, files.complete and further.complete, anywhere=True)
+        named |= files.digests
+        extra = read[_READ] if _READ in read and name == next(iter(services)) else _NONE
+        named |= {READ + path: found for path, found in extra.digests.items() if path not in named}
+        keys, folders = files.keys | extra.keys, files.folders | extra.folders
+        further = {READ + path: found for path, found in keys.items() if path not in named}
+        further |= {RIGHTS + path: found for path, found in folders.items()}
+        resources[name] = Settings(named, files.complete and extra.complete, further=further)
     return resources
 
 

@@ -1,0 +1,1 @@
+"""What a node does for `holdfast group sync`. It runs as a program of its own: see `steps`."""
