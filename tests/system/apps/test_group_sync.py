@@ -40,7 +40,8 @@ ln -s privkey.pem {LIVE}/fullchain.pem.key
 """
 SERIAL = "openssl x509 -noout -serial"
 SERVED = f"openssl s_client -connect 127.0.0.1:443 </dev/null 2>/dev/null | {SERIAL}"
-FILES = "find /etc/haproxy /etc/letsencrypt -type f -exec md5sum {} + | sort"
+FOLDERS = "/etc/haproxy /etc/letsencrypt/{accounts,archive,live/shop*,renewal*}"
+FILES = f"find -L {FOLDERS} -type f -exec md5sum {{}} + | sort"
 
 
 def types(host, line, code=0):

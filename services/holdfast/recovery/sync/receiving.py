@@ -87,7 +87,7 @@ class Receiver:
             if (ended := await units.run_test(unit, moving)) and not ended.ok
         }
         active = [
-            replace(unit, checks=await units.passing_checks(unit))
+            replace(unit, own_checks=await units.passing_checks(unit))
             for unit in self._units
             if unit.name in self._actions
         ]

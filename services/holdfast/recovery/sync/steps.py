@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.checks import Setting
 from holdfast.errors import HoldfastError
 from holdfast.keys import sealing
 from holdfast.kinds import registry
@@ -18,6 +19,7 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.setup import setup_of
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import compared, mounts
+from holdfast.local.environment import of_resource
 from holdfast.recovery.sync import parcel, replacing, units
 from holdfast.recovery.sync.entries import Scope
 from holdfast.recovery.sync.job import Done, Job
@@ -90,7 +92,8 @@ async def _survey(job: Job) -> tuple[Scope, list[units.Unit]]:
                 properties=properties,
                 may_reload=job.is_owner or followed is not None,
                 may_restart=followed is not None and not job.is_owner,
-                checks=followed.checks if followed else (),
+                own_checks=followed.checks if followed else (),
+                setting=Setting(of_resource(job.group, name, 0, job.node)),
             )
             for unit, properties in (await units.read_daemons(service.name)).items()
         ]

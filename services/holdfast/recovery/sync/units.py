@@ -29,7 +29,8 @@ class Unit(msgspec.Struct, frozen=True, kw_only=True):
     """It is followed, or this node is the owner. Otherwise it should not run here."""
     may_restart: bool
     """It is followed, and has no clients here."""
-    checks: Sequence[checks.ActiveCheck] = ()
+    own_checks: Sequence[checks.ActiveCheck] = ()
+    setting: checks.Setting | None = None
 
     @property
     def runs(self) -> bool:
@@ -98,14 +99,14 @@ def test_command(command: Sequence[str]) -> list[str]:
 
 async def passing_checks(unit: Unit) -> list[checks.ActiveCheck]:
     """Return the unit's checks that pass now."""
-    results = await asyncio.gather(*map(checks.run, unit.checks))
-    return [check for check, result in zip(unit.checks, results, strict=True) if result.alive]
+    results = await asyncio.gather(*(checks.run(check, unit.setting) for check in unit.own_checks))
+    return [check for check, result in zip(unit.own_checks, results, strict=True) if result.alive]
 
 
 async def activate(unit: Unit, action: str, moving: Sequence[str]) -> str:
     """Reload or restart the instance, and return why it does not serve its files then.
 
-    The result is empty if it does. `unit.checks` are those that must pass.
+    The result is empty if it does. `unit.own_checks` are those that must pass.
     """
     before = await _pids(unit)
     ended = await programs.run(["systemctl", action, "--", unit.name], RELOAD_WITHIN)
@@ -125,7 +126,7 @@ async def _fault(unit: Unit, earlier_pids: set[int], moving: Sequence[str]) -> s
             return f"{unit.name} does not run"
     if os.path.basename(unit.command[0]) in _RESPAWNS and await _pids(unit) <= earlier_pids:
         return f"{unit.name} has not taken the new configuration"
-    if len(await passing_checks(unit)) < len(unit.checks):
+    if len(await passing_checks(unit)) < len(unit.own_checks):
         return f"a check of {unit.name} fails"
     return (await find_outdated(unit.name, moving)).outdated
 
