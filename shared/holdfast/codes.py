@@ -46,6 +46,7 @@ class Code(StrEnum):
 
     # A leader's refusal of a planned move. REHEARSAL_FAILED below is one, too.
     DATA_STAYS = "data_stays"
+    IDS_DIFFER = "ids_differ"
     MOVED_MEANWHILE = "moved_meanwhile"
 
     # What a voter tells with its votes.

@@ -175,6 +175,8 @@ class ProbeName(StrEnum):
         "No timer or cron job of the node would use a group's data while that is on another node.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
         "A standby's packages, units, images, domains and configuration are like the owner's.")
+    IDS = ("ids", "application", "recovery", _RISK,
+        "Each id that owns a group's data means the same user or group as on the owner.")
     REHEARSAL = ("rehearsal", "application", "recovery", _REHEARSAL,
         "A standby's last rehearsal has not failed, and the next one is not overdue.")
 

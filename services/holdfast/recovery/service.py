@@ -187,6 +187,7 @@ class Recovery:
             self._rt.spawn(self._booting.wait(self._booted), "boot"),
             self._rt.spawn(self._reporter.run_pulse(), "pulse"),
             self._rt.spawn(self._reporter.run_watch(), "watch"),
+            self._rt.spawn(self._reporter.run_accounts(), "accounts"),
             self._rt.spawn(self._reporter.run_lease(), "lease of volumes"),
             self._rt.spawn(self._file_sync.undo_unfinished(), "unfinished sync"),
             self._rt.spawn(self._listen(), "listen"),

@@ -299,6 +299,8 @@ def _group(group: GroupStatus, rehearsed: dict[str, RehearsalStatus]) -> Iterato
             continue
         if node not in rehearsed or not rehearsed[node].quoted_in(obstacle):
             yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+    for text in group.id_conflicts.values():
+        yield Finding(f"group {group.group}: {text}")
     for text in group.differing.values():
         yield Finding(f"group {group.group}: {with_cure(group.group, text)}", wrong=False)
     if group.jobs:

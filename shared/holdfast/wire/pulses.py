@@ -157,6 +157,8 @@ class GroupReport(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     differs: Reason | msgspec.UnsetType | None = msgspec.UNSET
     """How the node has come to differ from the owner, as the leader told it. None: it waits for a
     comparison. Unset: it has nothing to compare, or is of an earlier version."""
+    id_conflict: Reason | msgspec.UnsetType = msgspec.UNSET
+    """An id owns data of the group and means somebody else on this node; with the remedy."""
     resumable: bool = False
     """Stopped, and by nothing but the end of the lease or an orderly shutdown of the machine."""
     unmanaged: Annotated[list[Name], Meta(max_length=64)] = []
@@ -234,6 +236,8 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     """What the boot of the machine still waits for. Nothing is started there until it is empty."""
     virtual: bool | msgspec.UnsetType = msgspec.UNSET
     """The node has found a hypervisor below itself."""
+    accounts: Annotated[str, Meta(max_length=16)] | msgspec.UnsetType = msgspec.UNSET
+    """A digest of the host's users and groups with their ids. Version 1.1.0 sends none."""
 
 
 Pulse = MonitorPulse | RecoveryPulse

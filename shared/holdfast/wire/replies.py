@@ -95,6 +95,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By resource, the former owner on which the data of `local_data` has stayed."""
     blocked: Prose = ""
     """The first finding for which the owner could not be emptied of it; empty in a brief status."""
+    id_conflicts: dict[Name, Prose] = {}
+    """By node, an id that owns data and means somebody else there, with the remedy."""
     differing: dict[Name, Prose] = {}
     """By standby, how its setup has come to differ from the owner's."""
     jobs: Prose = ""

@@ -35,6 +35,12 @@ def fail_rehearsal(world: World, group: str = "g0", node: str = "beta") -> None:
     world.run(1.0)
 
 
+def confuse_ids(world: World, group: str = "g0", node: str = "beta") -> None:
+    reports = world.hosts[node].groups
+    reports[group] = replace(reports[group], id_conflict="1000 is ann on alpha but bob on beta")
+    world.run(1.0)
+
+
 def switch_over(world: World, **how) -> Begun | Refused:
     request = GroupRequest(action="switchover", group="g0", operator="ann", **how)
     return world._asked(GroupAsked(1, request))
@@ -45,7 +51,12 @@ def now(world: World) -> StatusReply:
 
 
 EACH_FINDING = pytest.mark.parametrize(
-    ("harm", "code"), [(keep_data, Code.DATA_STAYS), (fail_rehearsal, Code.REHEARSAL_FAILED)]
+    ("harm", "code"),
+    [
+        (keep_data, Code.DATA_STAYS),
+        (fail_rehearsal, Code.REHEARSAL_FAILED),
+        (confuse_ids, Code.IDS_DIFFER),
+    ],
 )
 
 

@@ -111,7 +111,7 @@ async def _once(bus: Bus, where: Target, console: Console, *, json: bool) -> int
         found.append(Finding(f"{encryption.PROBLEM}: {encryption.REMEDY}"))
     lost = any(node.state == "dead" for node in reply.nodes)
     lasting = any(one.command for one in found)
-    lasting |= any(one.local_data or one.jobs for one in reply.groups)
+    lasting |= any(one.local_data or one.jobs or one.id_conflicts for one in reply.groups)
     passing = any(one.wrong for one in found) and not lost and not lasting
     if passing and await is_starting(bus, where.cluster):
         found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))

@@ -69,7 +69,7 @@ def health_problems(
         },
         silent_voters=[one for one in status.silent_voters if one not in absent],
         groups=[
-            replace(one, local_data={}, jobs="")
+            replace(one, local_data={}, jobs="", id_conflicts={})
             for one in status.groups
             if group_entity(one.group) not in ignored
         ],

@@ -184,7 +184,7 @@ def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
     """No prediction depends on them, or on a withheld restart."""
     unset = {"differs": msgspec.UNSET, "withheld": msgspec.UNSET, "code": msgspec.UNSET}
     groups = [msgspec.structs.replace(one, **unset) for one in pulse.groups]
-    return msgspec.structs.replace(pulse, groups=groups)
+    return msgspec.structs.replace(pulse, groups=groups, accounts=msgspec.UNSET)
 
 
 def _without_defaults(copy: VolumePulse) -> dict[str, Any]:

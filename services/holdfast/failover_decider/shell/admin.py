@@ -35,6 +35,7 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
+from holdfast.failover_decider.shell.accounts import compare_accounts
 from holdfast.failover_decider.shell.bundles import Bundles
 from holdfast.failover_decider.shell.comparisons import Comparisons
 from holdfast.failover_decider.shell.configurations import Configurations
@@ -173,7 +174,7 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
-        obstacles += filter(None, [report.jobs])
+        obstacles += filter(None, [report.jobs, report.id_conflict or ""])
         if report.instance and report.instance.problem and not unable:
             obstacles.append(report.instance.problem)
     not_live = SILENT if preflight_reply is UNANSWERED else preflight_reply.not_live or ""
@@ -260,6 +261,7 @@ class Admin:
         gate = Gate(self._rt, self._addressed)
         await self._rt.bus.serve(subjects.admin("decider"), AdminRequest, self.asked, gate)
         self._rt.spawn(self._comparisons.run(), "comparisons")
+        self._rt.spawn(compare_accounts(self._rt.bus, self._state), "accounts")
         self._rt.spawn(offer_turns(self._rt.bus, self._state), "turns for rehearsals")
 
     def _addressed(self, request: AdminRequest) -> bool:

@@ -310,6 +310,7 @@ def _group(state: State, view: GroupView, now: float, blocked: str) -> GroupStat
         stranded=stranded,
         blocked=blocked,
         differing=_differing(state, view.group, now),
+        id_conflicts=_id_conflicts(state, view.group, now),
         jobs=_jobs(state, view.group, now),
         kills={
             name: there.kill
@@ -347,6 +348,11 @@ def _strays(state: State, view: GroupView, now: float) -> dict[str, str]:
     for node in former_owners.still_running(state, view, now):
         found[node.node] = f"it still runs on its former owner {node.node}, which is told to stop"
     return found
+
+
+def _id_conflicts(state: State, group: str, now: float) -> dict[str, str]:
+    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
+    return {name: one.id_conflict for name, one in reports.items() if one and one.id_conflict}
 
 
 def _differing(state: State, group: str, now: float) -> dict[str, str]:

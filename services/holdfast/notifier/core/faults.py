@@ -22,7 +22,13 @@ TOO_OLD = 24 * 3600.0
 """Seconds after its end at which a trouble that nobody has heard of is no longer told."""
 MOST_TROUBLES = 1000
 MOST_ISSUED = 4000
-OF_A_STANDBY = (ProbeName.READINESS, ProbeName.INSTANCE, ProbeName.SETUP, ProbeName.REHEARSAL)
+OF_A_STANDBY = (
+    ProbeName.READINESS,
+    ProbeName.INSTANCE,
+    ProbeName.SETUP,
+    ProbeName.REHEARSAL,
+    ProbeName.IDS,
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,6 +117,8 @@ def group(step: Step, data: GroupState) -> None:
     for fault in list(step.known.faults()):
         if fault.kind != "signal" or fault.group != data.group or fault.probe == ProbeName.JOBS:
             continue
+        if fault.probe == ProbeName.IDS:  # a failover makes that worse
+            continue
         if fault.probe == ProbeName.LOCAL_DATA:
             continue  # the data stays on that node, which reports when that is settled
         if fault.probe not in OF_A_STANDBY and fault.node != data.node:

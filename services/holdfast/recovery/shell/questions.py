@@ -13,14 +13,24 @@ from holdfast.recovery.shell.readiness.survey import Surveyor
 from holdfast.recovery.shell.turns import Turns
 from holdfast.service import Runtime
 from holdfast.structs import replace
-from holdfast.wire import PreflightReply, PreflightRequest
+from holdfast.wire import Acknowledged, PreflightReply, PreflightRequest
+from holdfast.wire.accounts import CheckOwners, ListOwners
 from holdfast.wire.comparisons import Compared, Describe, Described
 from holdfast.wire.domains import NeedsRequest
 from holdfast.wire.message import Message
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.surveys import Survey
 
-Question = PreflightRequest | Survey | ObservationsRequest | Describe | Compared | NeedsRequest
+Question = (
+    PreflightRequest
+    | Survey
+    | ObservationsRequest
+    | Describe
+    | Compared
+    | NeedsRequest
+    | ListOwners
+    | CheckOwners
+)
 MOST_PROGRAMS, TURN_PAUSE = 4, 0.5
 """Of all inspections together. Their programs share the processors with the lease's renewal."""
 
@@ -56,6 +66,11 @@ class Questions:
             return await self._preflight(actor, asked)
         if isinstance(asked, NeedsRequest):
             return await actor.readiness.live_moves.needs()
+        if isinstance(asked, ListOwners):
+            return await actor.readiness.owners.list_owners(asked, len(self._actors))
+        if isinstance(asked, CheckOwners):
+            await actor.readiness.owners.check(asked)
+            return Acknowledged(ok=True)
         if isinstance(asked, Describe):
             return await self._describe(actor, asked)
         actor.readiness.compared(asked.differs)

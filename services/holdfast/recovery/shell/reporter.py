@@ -19,7 +19,7 @@ from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import group_entity, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
-from holdfast.local import lease_socket, machine, ticks
+from holdfast.local import accounts, lease_socket, machine, ticks
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
@@ -41,6 +41,7 @@ WATCH_EVERY = 2.0
 WATCH_DEADLINE = 1.0
 POLL_INTERVAL = 0.5
 """Seconds until it is looked whether the cluster file has volumes by now."""
+ACCOUNTS_EVERY = 10.0
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -152,6 +153,7 @@ class Reporter:
         self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, emit)
         self._readiness_signals = ReadinessSignals(rt.place, emit)
         self._virtual = _in_virtual_machine(rt)
+        self._accounts = ""
         self.actors: Mapping[str, Actor] = {}
         self.leaving: Callable[[], str] = str
         """Why nothing is started here any more; empty: all is as ever."""
@@ -190,6 +192,13 @@ class Reporter:
             await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
             busy = sum(one.state.work is not None for one in self.actors.values())
             await self.turns.wait(self.changed, busy)
+
+    async def run_accounts(self) -> None:
+        """Keep the pulse's digest of the host's accounts up to date until cancelled."""
+        while True:
+            with contextlib.suppress(OSError):
+                self._accounts = await asyncio.to_thread(accounts.digest)
+            await asyncio.sleep(ticks.until(ACCOUNTS_EVERY))
 
     async def run_watch(self) -> None:
         """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""
@@ -258,6 +267,7 @@ class Reporter:
             watchdog=self._watchdog.report(),
             machine=machine.described(),
             virtual=self._virtual or UNSET,
+            accounts=self._accounts or UNSET,
             looks=True,
             follows=True,
             leaving=self.leaving(),

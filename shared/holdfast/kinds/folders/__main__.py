@@ -1,7 +1,7 @@
 """Works on the folders: `python -m holdfast.kinds.folders VERB`.
 
-Recovery runs `start`, `stop`, `probe`, `holders` and the verbs for originals. The console runs
-the others, which print JSON. After a failure the last line is the reason.
+Recovery runs `start`, `stop`, `probe`, `holders`, `owners` and the verbs for originals. The console
+runs the others, which print JSON. After a failure the last line is the reason.
 """
 
 import os
@@ -14,7 +14,16 @@ from holdfast.kinds.filesystem import holders, namespace
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import PATH, log, run
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import adding, closing, copying, measuring, mounting, moving, returning
+from holdfast.kinds.folders import (
+    adding,
+    closing,
+    copying,
+    measuring,
+    mounting,
+    moving,
+    owners,
+    returning,
+)
 from holdfast.kinds.folders.task import TASK, Task, printable
 from holdfast.local import disk_reserve
 
@@ -70,6 +79,8 @@ def _act(task: Task, verb: str, arguments: list[str]) -> int:
             returning.remove_mount_points(task)
         case "remove-store":
             returning.remove_store(task)
+        case "owners":
+            _print(owners.search(msgspec.json.decode(arguments[0], type=owners.Search)))
         case "close-originals":
             closing.close(task)
         case "search-originals":

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import count
+from typing import Literal
 
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders.task import LAST_ID, Task, Translation
@@ -29,16 +30,16 @@ class Unanswered(Problem):
 
 
 @dataclass(frozen=True)
-class _Accounts:
+class Accounts:
     """Users or groups."""
 
-    word: str
+    word: Literal["user", "group"]
     database: str
     option: str
     chown: str
 
 
-USERS, GROUPS = _Accounts("user", "passwd", "u", "chown"), _Accounts("group", "group", "g", "chgrp")
+USERS, GROUPS = Accounts("user", "passwd", "u", "chown"), Accounts("group", "group", "g", "chgrp")
 
 
 def permutation(pairs: Mapping[int, int]) -> dict[int, int]:
@@ -93,17 +94,17 @@ def translation(task: Task) -> Translation:
     """For this node, as its accounts are now. Raises Problem."""
     found = []
     for accounts, volume in ((GROUPS, task.groups), (USERS, task.users)):
-        node = _look_up(accounts, volume)
+        node = look_up(accounts, volume)
         if absent := next((name for name in volume if name not in node), ""):
             raise Problem(_absent(accounts, absent, task))
         found.append(permutation(paired(accounts.word, volume, node)))
     return Translation(groups=found[0], users=found[1])
 
 
-def _absent(accounts: _Accounts, name: str, task: Task) -> str:
+def _absent(accounts: Accounts, name: str, task: Task) -> str:
     wanted = (task.users if accounts is USERS else task.groups)[name]
     command = [f"{accounts.word}add", *["--system"] * (wanted < 1000)]
-    if not _look_up(accounts, [str(wanted)]):
+    if not look_up(accounts, [str(wanted)]):
         command += [f"-{accounts.option}", str(wanted)]
     if accounts is USERS and name in task.groups:
         command += ["-g", name]
@@ -124,10 +125,10 @@ def renumbering(task: Task) -> str:
         "file systems to those that find searches"
     )
     for accounts, volume in ((GROUPS, task.groups), (USERS, task.users)):
-        node = _look_up(accounts, [*volume, *map(str, volume.values())])
+        node = look_up(accounts, [*volume, *map(str, volume.values())])
         if all(node.get(name) == wanted for name, wanted in volume.items()):
             continue
-        node |= _look_up(accounts, map(str, _SPARE[:32]))
+        node |= look_up(accounts, map(str, _SPARE[:32]))
         for name, old, new in moves(volume, node):
             if len("".join(commands[1:])) > LONGEST_CURE:
                 return f"{cure}: `{'; '.join(commands)}`; the next check names further accounts"
@@ -153,7 +154,7 @@ def moves(volume: Mapping[str, int], node: Mapping[str, int]) -> Iterator[tuple[
         now[name] = wanted
 
 
-def _look_up(accounts: _Accounts, keys: Iterable[str]) -> dict[str, int]:
+def look_up(accounts: Accounts, keys: Iterable[str]) -> dict[str, int]:
     """The host's ids by name, for those names or ids that exist. Raises Unanswered."""
     # By a program, since a directory of users may hang.
     if not (keys := list(keys)):

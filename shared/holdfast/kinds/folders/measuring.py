@@ -1,24 +1,21 @@
 """Measures the folders for the plan of a move, and finds further folders that belong to them."""
 
-import contextlib
 import os
 import shlex
 import stat
-import struct
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from holdfast.kinds.folders import inspecting
 from holdfast.kinds.folders.copying import walk
+from holdfast.kinds.folders.owners import of_file
 from holdfast.kinds.folders.task import Measured, printable
 from holdfast.local import aside, mounts
 
 CHANGING_WITHIN = 120.0
 """Seconds: a file written more recently is expected to be a part of the last pass."""
 MOST_NAMED = 10
-_ACLS = ("system.posix_acl_access", "system.posix_acl_default")
-_ACL_USER, _ACL_GROUP = 0x02, 0x08
 _EXPENDABLE = ("/tmp", "/var/tmp", "/var/cache", "/var/log", "/usr/share", "/etc/timezone")  # noqa: S108
 """What a container mounts from these may stay on the node, unless it can be moved."""
 
@@ -68,27 +65,17 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
 
 def _measured(path: str) -> _Folder:
     top, recent = os.stat(path), time.time() - CHANGING_WITHIN
-    folder = _Folder(owners=set(_owners(path, top)))
+    folder = _Folder(owners=set(of_file(path, top)))
     for name, about in walk(path):
         names = about.st_nlink if stat.S_ISREG(about.st_mode) else 1
         size = 512 * about.st_blocks // max(names, 1)
         folder.used += size
         folder.entries += 1
         folder.changing += size if about.st_ctime > recent else 0
-        folder.owners.update(_owners(f"{path}/{name}", about))
+        folder.owners.update(of_file(f"{path}/{name}", about))
         if stat.S_ISLNK(about.st_mode):
             folder.links.append(f"{path}/{name}")
     return folder
-
-
-def _owners(path: str, about: os.stat_result) -> Iterator[tuple[int, int]]:
-    """The user and group of a file, and each that its ACLs name, paired with root."""
-    yield about.st_uid, about.st_gid
-    with contextlib.suppress(OSError):
-        for name in set(os.listxattr(path, follow_symlinks=False)).intersection(_ACLS):
-            for tag, _, number in struct.iter_unpack("<HHI", os.getxattr(path, name)[4:]):
-                if tag in (_ACL_USER, _ACL_GROUP):
-                    yield (number, 0) if tag == _ACL_USER else (0, number)
 
 
 def _outward(links: list[str], moved: Iterable[str]) -> Iterator[tuple[str, str]]:

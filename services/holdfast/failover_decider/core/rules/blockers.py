@@ -75,6 +75,7 @@ def _rehearsal_failed(report: GroupReport, move: Move) -> str:
 FINDINGS = (
     Finding(Code.DATA_STAYS, End.OWNER, _data_stays),
     Finding(Code.REHEARSAL_FAILED, End.TARGET, _rehearsal_failed),
+    Finding(Code.IDS_DIFFER, End.TARGET, lambda report, _: report.id_conflict or ""),
 )
 
 

@@ -310,6 +310,7 @@ class Actor:
                         answer.cancel()
         finally:
             await end(polling, observing, following)
+            await self.readiness.owners.close()
             await self._give_up_action()
 
     async def _next(self) -> tuple[Input, Answer | None]:

@@ -41,6 +41,7 @@ def of_group(
         local_data=dict(list(readiness.local_data.items())[:MOST_LOCAL_DATA]),
         jobs=readiness.jobs,
         differs=readiness.differs,
+        id_conflict=readiness.owners.conflict or msgspec.UNSET,
         resumable=state.phase == "stopped" and state.resumable,
         unmanaged=list(state.unmanaged),
         unrestored=list(state.unrestored),

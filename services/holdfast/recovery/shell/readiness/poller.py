@@ -20,6 +20,7 @@ from holdfast.recovery.shell.readiness.guests import LiveMoves, StayingState
 from holdfast.recovery.shell.readiness.holders import Holders, Processes
 from holdfast.recovery.shell.readiness.instance import InstanceWatch
 from holdfast.recovery.shell.readiness.local_data import left_behind
+from holdfast.recovery.shell.readiness.owners import FileOwners
 from holdfast.recovery.shell.readiness.written_data import WrittenData
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply, PreflightRequest
@@ -59,6 +60,7 @@ class Readiness:
         self.instance = InstanceWatch(plan, changed)
         self.live_moves = LiveMoves(plan)
         self.written = WrittenData(plan, lambda: state().phase, changed)
+        self.owners = FileOwners(plan, lambda: state().phase, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
         self.rehearsal: Standing | UnsetType | None = UNSET
         """Unset until `rehearsed` was called."""
@@ -67,7 +69,8 @@ class Readiness:
         """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
         found = self._unable, self._stray, self._obstacle, self.differs, self.rehearsal
         data = self.written.found, self.written.known, self._of_containers, self._of_guests
-        return self._state().phase, found, data, self.instance.report, self._jobs.found
+        others = self.instance.report, self._jobs.found, self.owners.conflict
+        return self._state().phase, found, data, others
 
     @property
     def local_data(self) -> dict[str, str]:
@@ -115,6 +118,10 @@ class Readiness:
             yield ProbeName.SETUP, Health.DEGRADED, with_cure(group, self.differs)
         elif self.differs is not None:
             yield ProbeName.SETUP, Health.OK, f"no difference of {node} is reported any more"
+        if self.owners.conflict:
+            yield ProbeName.IDS, Health.DEGRADED, self.owners.conflict
+        else:
+            yield ProbeName.IDS, Health.OK, f"no id is known to mean somebody else on {node}"
         yield ProbeName.REHEARSAL, *self._rehearsal_health()
         yield ProbeName.INSTANCE, *self.instance.signal()
 
