@@ -39,7 +39,11 @@ def describe(conflicts: Sequence[Conflict], node: str, source: str) -> str:
     if not owner.name:
         return f"{fact}: {_remedy_for_unnamed(first, source)}"
     alike = [one for one in ordered if one.owner.name and one.owner.resource == owner.resource]
-    return f"{fact}: if the names on {source} are right, {', then '.join(_steps(alike, node))}"
+    remedy = f"if the names on {source} are right, {', then '.join(_steps(alike, node))}"
+    if first.name:  # after a failover, the node that runs the group has the wrong names
+        instead = f"add the names of {node}" if first.translatable else f"change {source}"
+        remedy += f"; if such files are {first.name}'s, {instead} instead"
+    return f"{fact}: {remedy}"
 
 
 def _remedy_for_unnamed(conflict: Conflict, source: str) -> str:
