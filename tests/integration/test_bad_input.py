@@ -6,6 +6,7 @@ import json
 import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 
 import nats.errors
 import pytest
@@ -20,6 +21,8 @@ from holdfast.client.decider_programs import read_snapshots
 from holdfast.clock import wall_time
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.inputs.codec import unpack
+from holdfast.probes import ProbeName
+from holdfast.wire import StatusReply
 from tests.support.bad_messages import DECIDERS, Facts, families, spoiled, stale
 from tests.support.cluster import HOSTS, SETTLE, RunningCluster, eventually
 from tests.support.follower import event
@@ -101,6 +104,14 @@ async def test_unreadable_messages_are_counted_and_said_once(
                 ]
                 assert sorted(counts) == [1, TIMES]
                 assert tenth.data["reason"]
+        if family.name != "admin":
+            for place in {receiver.partition("/")[0] for receiver in family.receivers}:
+                await cluster.status_where(partial(has_lost_a_message, place), f"a loss on {place}")
+
+
+def has_lost_a_message(place: str, status: StatusReply) -> bool:
+    probes = [one.probe for node in status.nodes if node.node == place for one in node.signals]
+    return ProbeName.MESSAGES in [*probes, *status.notice_probes.get(place, [])]
 
 
 async def test_messages_of_another_boot_time_or_epoch_are_refused(cluster: RunningCluster) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import gzip
 from collections.abc import Callable
-from secrets import token_hex
+from secrets import token_bytes, token_hex
 
 import msgspec
 import pytest
@@ -207,7 +207,7 @@ async def test_a_request_that_fails_gets_an_error_and_the_service_lives(
             raise KeyError("a secret")
         if request.lease == "known":
             raise HoldfastError("is full", place="/var/lib/é", cure="free\r\nspace in é")
-        return release(token_hex(wire.MAX_PAYLOAD_BYTES)) if request.lease == "huge" else request
+        return release("x" * wire.MAX_EXPANDED_BYTES) if request.lease == "huge" else request
 
     await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
     await server.flush()
@@ -245,6 +245,27 @@ async def test_a_large_reply_arrives_whole_and_an_older_asker_gets_what_it_can_r
     assert isinstance(abridged, wire.TryReply)
     assert len(abridged.nodes) == 100
     assert isinstance(await ask_as_before(1000), wire.Refused)
+
+
+async def test_a_reply_beyond_one_payload_comes_in_parts_from_the_one_that_answered(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    asker, server, bystander = [await make_bus([nats_server]) for _ in range(3)]
+    rejected = rejects_of(bystander)
+    reply = wire.SnapshotReply(place="alpha", packed=token_bytes(3 * wire.MAX_PAYLOAD_BYTES))
+
+    async def answer(_: Release) -> wire.SnapshotReply:
+        return reply
+
+    async def stay_silent(_: Release) -> None:
+        pass
+
+    await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
+    await bystander.serve("ha.lease.alpha", wire.LeaseRequest, stay_silent)
+    await asyncio.gather(server.flush(), bystander.flush())
+    ask = ("ha.lease.alpha", release("x"), wire.SnapshotReply)
+    assert await asyncio.gather(*(asker.request(*ask, timeout=60) for _ in range(2))) == [reply] * 2
+    assert not rejected
 
 
 async def test_disconnected_it_refuses_at_once_and_recovers(

@@ -32,8 +32,9 @@ from holdfast.bus.errors import (
     RequestFailed,
 )
 from holdfast.bus.leader_changes import LeaderChanges
+from holdfast.bus.parts import NEXT, Parts, fetch_whole
 from holdfast.errors import HoldfastError
-from holdfast.wire import Refused
+from holdfast.wire import MAX_EXPANDED_BYTES, MAX_MESSAGE_BYTES, Refused
 from holdfast.wire.changes import changes, may_change
 from holdfast.wire.message import Challenge
 
@@ -92,6 +93,7 @@ class Bus(Connection):
         self.leader_changes = LeaderChanges(self)
         self.signer: Signer | None = None
         """Signs every request that changes something."""
+        self._parts = Parts()
         self._handlers: set[asyncio.Task[None]] = set()
 
     def signing_with(self, signer: Signer | None) -> Self:
@@ -142,7 +144,8 @@ class Bus(Connection):
         if remedy := (answer.headers or {}).get(FAILED):
             failure = decode(answer.data, _refused_decoder)
             raise RequestFailed(failure.reason, place=subject, cure=remedy)
-        decoded = decode(answer.data, msgspec.json.Decoder(reply))
+        whole = await fetch_whole(self, subject, answer, timeout)
+        decoded = decode(whole, msgspec.json.Decoder(reply))
         if isinstance(decoded, Bad):
             self.reject(subject, decoded.kind, decoded.reason)
             raise BadReply(decoded.reason, place=subject, cure="run one version on every place")
@@ -206,7 +209,7 @@ class Bus(Connection):
                 else:
                     reply = await gate(message.subject, headers, message.data, request, handler)
                 if reply is not None and message.reply:
-                    await self.send(message.reply, _encode_reply(reply, message.subject, headers))
+                    await self._reply(message, reply)
             except BusUnavailable:
                 pass  # the asker hears nothing and asks again
             except Exception as error:
@@ -215,14 +218,27 @@ class Bus(Connection):
                 slots.release()
 
         async def receive(message: Msg) -> None:
-            decoded = self._accept(message, decoder)
-            if decoded is not None:
+            if NEXT in (message.headers or ()):
+                await self._send_part(message)
+            elif (decoded := self._accept(message, decoder)) is not None:
                 await slots.acquire()
                 task = asyncio.create_task(answer(message, decoded))
                 self._handlers.add(task)
                 task.add_done_callback(self._handlers.discard)
 
         await self._listen(subject, receive)
+
+    async def _reply(self, message: Msg, reply: msgspec.Struct) -> None:
+        payload = msgspec.json.encode(reply)
+        if len(payload) > MAX_MESSAGE_BYTES:  # in a thread, so that no lease ends meanwhile
+            headers = message.headers or {}
+            payload = await asyncio.to_thread(_encode_large, reply, message.subject, headers)
+        await self.send(message.reply, *self._parts.first(payload))
+
+    async def _send_part(self, message: Msg) -> None:
+        if message.reply.startswith("_INBOX") and (part := self._parts.next(message.headers or {})):
+            with contextlib.suppress(BusUnavailable):
+                await self.send(message.reply, *part)
 
     async def _fail_request(self, message: Msg, request: str, error: Exception) -> None:
         """Report an error in the handling of a request, to the asker too."""
@@ -260,10 +276,10 @@ class Bus(Connection):
         return decoded
 
 
-def _encode_reply(reply: msgspec.Struct, subject: str, headers: Mapping[str, str]) -> bytes:
+def _encode_large(reply: msgspec.Struct, subject: str, headers: Mapping[str, str]) -> bytes:
     """Return a payload that the asker can read. Raises MessageTooLarge."""
     if ACCEPTS_GZIP.items() <= headers.items():
-        return encode(reply, subject)
+        return encode(reply, subject, MAX_EXPANDED_BYTES)
     payload = encode_small(reply, subject)
     if payload.startswith(GZIP_MAGIC):
         raise MessageTooLarge(

@@ -15,13 +15,13 @@ from holdfast.wire import MAX_COMPRESSED_BYTES, MAX_EXPANDED_BYTES, MAX_MESSAGE_
 GZIP_MAGIC, GZIP_WBITS = b"\x1f\x8b", 31
 
 
-def encode(message: msgspec.Struct, subject: str) -> bytes:
-    """Return the payload for a message. Raises MessageTooLarge."""
+def encode(message: msgspec.Struct, subject: str, limit: int = MAX_COMPRESSED_BYTES) -> bytes:
+    """Return a payload of `limit` bytes at most. Raises MessageTooLarge."""
     for version in abridgements(message):
         text = msgspec.json.encode(version)
         if len(text) <= MAX_EXPANDED_BYTES:
             payload = compress_if_large(text)
-            if len(payload) <= MAX_COMPRESSED_BYTES:
+            if len(payload) <= limit:
                 return payload
     raise MessageTooLarge(
         f"{type(message).__name__} has {len(text)} bytes, which is too much for the bus",

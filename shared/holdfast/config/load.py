@@ -7,6 +7,7 @@ looked at again: a blank that only a person takes for one then counts as such.
 import re
 import sys
 import tomllib
+import zlib
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,6 +21,7 @@ from holdfast.config.problem import ConfigError, Problem
 from holdfast.config.toml_locations import BACKSLASH, DEEPEST, Locations, locate
 from holdfast.config.toml_tokens import ordinary
 from holdfast.parsing.text import SAVE_AS, TextError, decoded_loosely
+from holdfast.wire.configurations import MAX_PACKED
 
 _MANY_PARTS = re.compile(rf"(?<![\w.\"'-])(?:[\w\"'-]++[ \t]*+\.[ \t]*+){{{DEEPEST}}}")
 """tomllib's cost grows with the square of a key's parts."""
@@ -157,9 +159,18 @@ def understood(raw: bytes, name: str, *, verify_files: bool = False, new: bool =
         more += volume_check.new_problems(cluster) if new else []
         more += percent_problems(cluster) if new else []
         found = found + [one for one in more if not _follows(one, found)]
+    found = found + (size_problems(raw) if new else [])
     if found or cluster is None:
         raise ConfigError(name, in_order(file, found))
     return Read(cluster, file)
+
+
+def size_problems(raw: bytes) -> list[Problem]:
+    """Return a problem if the file is too large for the cluster to store it as a configuration."""
+    if (size := len(zlib.compress(raw, 9))) <= MAX_PACKED:
+        return []
+    problem = f"{size} bytes when compressed, {MAX_PACKED} can be applied"
+    return [Problem(key="", problem=problem, cure="shorten its comments, or divide the cluster")]
 
 
 def in_order(file: TomlFile, found: list[Problem]) -> list[Problem]:

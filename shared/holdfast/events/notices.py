@@ -12,6 +12,8 @@ Key = Annotated[
     EventId, Meta(description="the same for one trouble; `holdfast ack` and `holdfast why` take it")
 ]
 
+MAX_COVERED = 128
+
 
 @event("notice_issued")
 class NoticeIssued(EventData, frozen=True, kw_only=True):
@@ -32,7 +34,9 @@ class NoticeIssued(EventData, frozen=True, kw_only=True):
     link: Annotated[str, Meta(max_length=1000, description="the address of the trace")] = ""
     covers: Annotated[
         list[Annotated[str, Meta(max_length=300)]],
-        Meta(max_length=128, description="names of the faults and commands that it tells of"),
+        Meta(
+            max_length=MAX_COVERED, description="names of the faults and commands that it tells of"
+        ),
     ] = []
     not_to: Annotated[
         list[Name], Meta(max_length=16, description="the failing channels that it is about")

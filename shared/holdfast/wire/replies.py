@@ -26,8 +26,8 @@ from holdfast.wire.migrations import Transfer
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
 from holdfast.wire.volumes import VolumeStatus
 
-MAX_SNAPSHOT_BYTES = 480 * 1024
-"""A compressed snapshot of this size still fits a message."""
+MAX_SNAPSHOT_BYTES = 8 * 1024 * 1024
+"""Compressed. Consoles of 1.1.0 read 47 KiB."""
 
 
 def _rank_signal(signal: SignalSummary) -> tuple[bool, bool]:

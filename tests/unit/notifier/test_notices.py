@@ -13,7 +13,7 @@ from holdfast.config.volumes import DirectoryVolume
 from holdfast.events import Envelope, Health, Layer
 from holdfast.events.health import HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
-from holdfast.events.notices import IncidentAcknowledged, NoticeIssued
+from holdfast.events.notices import MAX_COVERED, IncidentAcknowledged, NoticeIssued
 from holdfast.events.ownership import LeaderElected
 from holdfast.events.policies import MaintenanceBegan, MaintenanceEnded, Scope
 from holdfast.events.standings import GroupState, NodeState, VolumeState
@@ -490,3 +490,20 @@ def test_a_pause_that_ends_in_a_stop_is_left_to_the_incident(people, stops):
         people.hear(data, "resource/g0/unit", source="/test/alpha/monitor")
     people.wait(60)
     assert bool(people.told) != stops
+
+
+@pytest.mark.parametrize("probe", ["messages", "watching"])
+def test_people_hear_of_lost_messages(people: Listener, probe: str) -> None:
+    signal(people, "alpha", probe, Health.DEGRADED, Layer.APPLICATION)
+    people.wait(30)
+    assert stages(people) == ["opened"]
+
+
+def test_more_faults_than_one_event_can_name_are_told_and_not_repeated(people: Listener) -> None:
+    for number in range(MAX_COVERED + 20):
+        signal(people, "alpha", f"smart-sd{number}", Health.FAILED)
+    people.wait(HOUR, step=300)
+    told = len(people.told)
+    assert len({news for one in people.told for news in one.covers}) == MAX_COVERED + 20
+    people.wait(HOUR, step=300)
+    assert len(people.told) == told

@@ -12,7 +12,8 @@ import msgspec
 from holdfast.bus.bus import Bus
 from holdfast.client.connection import CLUSTER_FILE, LocalState, connect, read_local_state
 from holdfast.clock import monotonic
-from holdfast.config.load import load
+from holdfast.config.load import load, size_problems
+from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
 from holdfast.console.config.validation import refuse_claims
 from holdfast.console.provision import credentials, key_list
@@ -86,6 +87,8 @@ class LocalCluster:
         """Start every place. Raises HoldfastError, and leaves nothing running then."""
         preflight.check_state(self.state)
         if not self.run_dir.exists():
+            if too_large := size_problems(await asyncio.to_thread(self.config.read_bytes)):
+                raise ConfigError(str(self.config), too_large)
             await asyncio.to_thread(refuse_claims, self.cluster, str(self.config))
         cure = "`holdfast down` stops that cluster; or choose another folder with --state"
         self._lock = preflight.lock(self.state / "lock", cure)

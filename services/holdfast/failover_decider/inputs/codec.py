@@ -17,11 +17,10 @@ from holdfast.failover_decider.core import messages
 from holdfast.failover_decider.core.messages import Effect, Emit, Input
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.lease import VoterState
-from holdfast.prose import abridgements
 from holdfast.wire import MAX_SNAPSHOT_BYTES, RecoveryPulse, Refused, SnapshotReply
 from holdfast.wire.volumes import VolumePulse
 
-MAX_UNPACKED = 16 * 1024 * 1024
+MAX_UNPACKED = 64 * 1024 * 1024
 
 
 class UnknownShape(HoldfastError):
@@ -209,12 +208,11 @@ def decode_snapshot(raw: bytes) -> Snapshot:
 
 
 def pack(snapshot: Snapshot) -> SnapshotReply | Refused:
-    """Return the snapshot for the bus, abridged if it is too large."""
-    for version in abridgements(snapshot):
-        text = encode_snapshot(version)
-        if len(text) <= MAX_UNPACKED and len(packed := zlib.compress(text)) <= MAX_SNAPSHOT_BYTES:
-            return SnapshotReply(place=snapshot.state.place, packed=packed)
-    return Refused(reason=f"the state has {len(text)} bytes, which is too much for the bus")
+    """A snapshot for the bus, if it is small enough."""
+    packed = zlib.compress(encode_snapshot(snapshot))
+    if len(packed) > MAX_SNAPSHOT_BYTES:
+        return Refused(reason=f"the state is {len(packed)} bytes, {MAX_SNAPSHOT_BYTES} may be sent")
+    return SnapshotReply(place=snapshot.state.place, packed=packed)
 
 
 def unpack(reply: SnapshotReply) -> Snapshot:

@@ -276,7 +276,8 @@ class Admin:
         match request:
             case SnapshotRequest():
                 now = clock.monotonic()
-                return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
+                snapshot = Snapshot(state=self._state(), voter=self._voter.state, now=now)
+                return await asyncio.to_thread(pack, snapshot)
             case LogsRequest():
                 folders = log_reading.DECIDER_FOLDERS
                 return await log_reading.answer(self._rt.home.state, folders, request)

@@ -8,7 +8,7 @@ from uuid import NAMESPACE_URL, uuid5
 from holdfast.channels.notice import Stage
 from holdfast.config.model import ClusterFile
 from holdfast.diagnosis import Cause
-from holdfast.events.notices import NoticeIssued
+from holdfast.events.notices import MAX_COVERED, NoticeIssued
 from holdfast.notifier.core.troubles import Fault, Outage, Trouble
 
 MOST_NAMED = 3
@@ -51,7 +51,7 @@ def begun(
         lines=[line[:LONGEST_LINE] for line in lines],
         advice=command or _why(trouble),
         link=_link(cluster, faults),
-        covers=_covered(faults),
+        covers=_covered(trouble, faults),
         not_to=[fault.channel for fault in faults if fault.channel],
     )
 
@@ -77,7 +77,7 @@ def ended(
         lines=[line[:LONGEST_LINE] for line in lines],
         advice=_why(trouble),
         link=_link(cluster, faults),
-        covers=_covered(faults),
+        covers=_covered(trouble, faults),
         not_to=[fault.channel for fault in faults if fault.channel],
     )
 
@@ -186,8 +186,11 @@ def _outages(faults: list[Fault]) -> list[tuple[Fault, Outage]]:
     return [(fault, fault.outage) for fault in faults if fault.outage is not None]
 
 
-def _covered(faults: list[Fault]) -> list[str]:
-    return sorted({fault.news for fault in faults})
+def _covered(trouble: Trouble, faults: list[Fault]) -> list[str]:
+    """Return the news that the event has room for. The next message covers what is left."""
+    told = set(trouble.covered)
+    untold_first = sorted({fault.news for fault in faults}, key=lambda news: (news in told, news))
+    return sorted(untold_first[:MAX_COVERED])
 
 
 def _link(cluster: ClusterFile, faults: list[Fault]) -> str:

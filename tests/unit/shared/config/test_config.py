@@ -1,11 +1,13 @@
 """The cluster file: what is refused, where the error points, and what it tells to do."""
 
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from holdfast.config.load import load
 from holdfast.config.problem import ConfigError, Problem
+from holdfast.wire.configurations import MAX_PACKED
 
 GOOD = """
 [cluster]
@@ -227,6 +229,14 @@ def test_not_text_and_too_large(tmp_path: Path) -> None:
     path.write_bytes(b"#" * (1024 * 1024 + 1))
     with pytest.raises(ConfigError, match="larger than"):
         load(path)
+
+
+def test_a_file_that_cannot_be_applied_is_refused_only_when_it_is_new(tmp_path: Path) -> None:
+    path = tmp_path / "cluster.toml"
+    path.write_text(f"{GOOD}\n# {Random(1).randbytes(MAX_PACKED).hex()}\n")
+    load(path)
+    with pytest.raises(ConfigError, match="when compressed"):
+        load(path, new=True)
 
 
 def test_secret_file_must_be_readable_only_where_it_is_used(tmp_path: Path) -> None:

@@ -1,0 +1,1 @@
+"""Real clusters at the upper bounds of docs/requirements.md."""
