@@ -218,5 +218,9 @@ def sync_and_hang(site):
     alpha.run("echo '# changed' >>/etc/haproxy/haproxy.cfg")
     site.holdfast("group sync haproxy /etc/haproxy/haproxy.cfg --yes")
     beta.run("grep '# changed' /etc/haproxy/haproxy.cfg")
+    assert answering(beta.address()) == "alpha"
+    beta.run("sed -i 's/string alpha/string beta/' /etc/haproxy/haproxy.cfg")
+    beta.run("systemctl reload haproxy")
+    site.until("its own name", lambda: answering(beta.address()) == "beta")
     with proxy.moves_to(beta, "hung", within=50):
         alpha.run("systemctl kill --signal=STOP haproxy")

@@ -63,7 +63,7 @@ def stored(host):
 def site(tmp_path_factory):
     with opened(tmp_path_factory.mktemp("site")) as site:
         alpha, beta = site.hosts
-        packages = dict.fromkeys(site.hosts, ("haproxy", "certbot", "acl"))
+        packages = dict.fromkeys(site.hosts, ("haproxy", "certbot", "acl", "nginx"))
         site.on_each(
             lambda place: place.install(
                 "--no-install-recommends", "openssl", *packages.get(place, ["pebble"])
@@ -90,7 +90,7 @@ def test_either_host_renews_and_both_serve_the_new_certificate(site):
     types(alpha, "set -e; " + manual.block("protected-services.md", "renewal-hooks"))
     for host in (alpha, beta):
         before = stored(host)
-        types(host, "systemctl start certbot.service; tail -n 30 /var/log/letsencrypt/*.log")
+        types(host, "systemctl start certbot.service")
         assert served(site) == [stored(host)] * 2 != [before] * 2
         assert alpha.run(FILES) == beta.run(FILES)
     assert "are equal" in types(beta, SYNC)
@@ -155,3 +155,19 @@ def test_an_instance_that_has_missed_its_reload_fails_status(site):
     types(beta, SYNC)
     assert served(site) == [stored(alpha)] * 2
     site.until("healthy", lambda: alpha.does("holdfast status")[0] == 0, within=60)
+
+
+def test_a_unit_that_holdfast_starts_is_tested_on_the_standby_and_reloaded_on_the_owner(site):
+    alpha, beta = site.hosts
+    sync, file = "holdfast group sync nginx --yes", "/etc/nginx/conf.d/shop.conf"
+    beta.run("systemctl stop nginx")
+    types(alpha, f"holdfast protect nginx --address {site.free_address()}/24 --local-data --yes")
+    site.holdfast("try nginx")
+    alpha.run(f"echo 'no-such-directive;' >{file}")
+    assert "fails its configuration test" in types(alpha, sync, 1)
+    beta.run(f"test ! -e {file}")
+    alpha.run(f"rm {file}")
+    beta.run(f"echo 'server {{ listen 8081; }}' >{file}")
+    types(beta, f"{sync} --from .")
+    alpha.run("exec 3<>/dev/tcp/127.0.0.1/8081")
+    assert beta.does("systemctl is-active nginx")[0]

@@ -49,7 +49,7 @@ def planned(alpha, beta, files, scope=SCOPE, **options):
     with alpha.entered():
         sent = parcel.gather(scope, files, **options)
     with beta.entered():
-        changes = Changes(scope, sent)
+        changes = Changes(scope, sent.relocated())
         return changes, [*changes.problems()], "\n".join(changes.describe(content=True))
 
 
@@ -209,6 +209,22 @@ def test_a_link_to_a_missing_package_and_a_file_for_a_folder_are_refused(alpha, 
     alpha.write(CONFIGURATION, "text")
     (beta / CONFIGURATION).mkdir(parents=True)
     assert len(planned(alpha, beta, ["/etc/proxy/module.cfg", CONFIGURATION])[1]) == 2
+
+
+@pytest.mark.parametrize("release", ["releases/1", "releases/2", "current", None])
+def test_the_target_keeps_its_own_link_to_a_folder(alpha, beta, release):
+    alpha.write("/srv/shop/releases/2/shop.ini", "new")
+    alpha.link("/srv/shop/current", "releases/2")
+    if release:
+        beta.write(f"/srv/shop/{release}/program", "text")
+    if release and release != "current":
+        beta.link("/srv/shop/current", release)
+    before = beta.files()
+    copy(alpha, beta, ["/srv/shop/current/shop.ini"])
+    assert (beta / "/srv/shop/current/shop.ini").read_text() == "new"
+    if release:
+        assert beta.files().keys() - before == {f"srv/shop/{release}/shop.ini"}
+        assert (beta / "/srv/shop/current/program").exists()
 
 
 def test_a_link_brings_neither_a_file_of_the_host_nor_one_that_the_target_keeps(alpha, beta):

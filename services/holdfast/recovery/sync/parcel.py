@@ -10,6 +10,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local import certbot, file_trees, rights, written
 from holdfast.recovery.sync import entries, key_pairs
 from holdfast.recovery.sync.entries import Entries, Entry, Scope
+from holdfast.structs import replace
 
 MOST_ENTRIES, MOST_BYTES = 5000, 32 << 20
 
@@ -29,6 +30,39 @@ class Parcel(msgspec.Struct, frozen=True, kw_only=True):
     """By file, the public key of each certificate for which the source has no private key."""
     secret: list[str] = []
     """The files whose lines are not shown although they are no keys."""
+    linked_folders: dict[str, str] = {}
+    """By link, the folder that it leads to, unless that is mirrored."""
+
+    def relocated(self) -> "Parcel":
+        """Return the parcel for a host whose links to folders may lead elsewhere.
+
+        Such a link stays, because the parcel may have only a few files of its folder.
+        """
+        parcel = self
+        for link, there in self.linked_folders.items():
+            here = file_trees.follow(link).target
+            if os.path.isdir(entries.on_disk(here)):
+                parcel = parcel._moved(there, here, without=link)
+        return parcel
+
+    def _moved(self, old: str, new: str, *, without: str) -> "Parcel":
+        def move(path: str) -> str:
+            return new + path.removeprefix(old) if file_trees.is_below(path, [old]) else path
+
+        around = {*map(str, PurePosixPath(old).parents), without}
+        others = [path for path in self.entries if path not in around]
+        needed = {
+            *others,
+            *(str(up) for path in others for up in PurePosixPath(move(path)).parents),
+        }
+        needed.discard(without)
+        return replace(
+            self,
+            entries={move(path): entry for path, entry in self.entries.items() if path in needed},
+            working_links=[*map(move, self.working_links)],
+            readers={move(path): users for path, users in self.readers.items()},
+            secret=[*map(move, self.secret)],
+        )
 
 
 def gather(
@@ -62,12 +96,19 @@ def gather(
             found[path] = entry
     present = {path: entry for path, entry in found.items() if entry}
     folders = {str(folder) for path in present for folder in PurePosixPath(path).parents} - {"/"}
+    mirrored = [folder for name in lineages for folder in certbot.folders(name)]
+    ends = {
+        path: file_trees.follow(path, scope.avoided).target
+        for path, entry in present.items()
+        if entry.link
+    }
     return Parcel(
         entries={folder: entries.read(folder) for folder in sorted(folders)} | found,
-        mirrored=[folder for name in lineages for folder in certbot.folders(name)],
-        working_links=[
-            path for path, entry in present.items() if entry.link and _works(scope, path)
-        ],
+        mirrored=mirrored,
+        linked_folders={
+            link: end for link, end in ends.items() if end in folders and end not in mirrored
+        },
+        working_links=[link for link, end in ends.items() if _is_lasting(scope, end)],
         readers={path: _readers(path, entry, users) for path, entry in present.items()},
         keyless={path: keys[path].certified for path, fitting in pairs.items() if not fitting},
         secret=[path for path in of_certbot if not file_trees.is_below(path, [certbot.HOME])],
@@ -115,11 +156,10 @@ def _steps(scope: Scope, path: str, kept: Collection[str]) -> Iterator[str]:
             yield step
 
 
-def _works(scope: Scope, link: str) -> bool:
-    """Return whether a link leads to something that does not depend on where the group runs."""
-    target = file_trees.follow(link, scope.avoided).target
-    elsewhere = file_trees.is_below(target, [*scope.avoided, *written.SYSTEM, written.LOGS])
-    return not elsewhere and os.path.lexists(entries.on_disk(target))
+def _is_lasting(scope: Scope, path: str) -> bool:
+    """Return whether a path exists, and does so wherever the group runs."""
+    passing = file_trees.is_below(path, [*scope.avoided, *written.SYSTEM, written.LOGS])
+    return not passing and os.path.lexists(entries.on_disk(path))
 
 
 def _readers(path: str, entry: Entry, users: Sequence[str]) -> list[str]:

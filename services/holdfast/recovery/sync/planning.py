@@ -80,6 +80,8 @@ class Changes:
         terms = (
             (path, term_of(self._scope.content_of(path)), term_of(self._after(path)))
             for path in self._key_files
+            # An authority may well sign a new certificate with an older one of its own.
+            if not (certbot.lineage_of(path) and path.endswith("/chain.pem"))
         )
         return [path for path, old, new in terms if old and new and old.ends > new.ends]
 

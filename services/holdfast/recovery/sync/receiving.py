@@ -1,5 +1,6 @@
 """Plans and makes a target's changes: its files, their checks, and the reload of its services."""
 
+import contextlib
 import hmac
 import os
 import shutil
@@ -111,6 +112,9 @@ class Receiver:
             return Outcome(problems=[f"{error}: correct that, and run the command again"])
         replaced = any(old and old.kind != "folder" for old in changes.old.values())
         lines = ["has the files" + f"; the old ones are in {kept}" * replaced] if kept else []
+        if kept:
+            with contextlib.suppress(OSError):  # it is not empty
+                os.rmdir(image.host_root() + kept)
         lines += [f"has {action}ed {name}" for name, action in self._actions.items()]
         return Outcome(lines=lines, warnings=self._warnings)
 

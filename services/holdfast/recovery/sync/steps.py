@@ -58,7 +58,7 @@ async def _receive(job: Job, step: Plan) -> Outcome:
     if step.parcel:
         purpose = step.purpose(job.cluster, "pack", step.source, job.node)
         content = sealing.unseal(_verify(job, step.parcel, step.source, purpose), job.secret)
-        received = msgspec.msgpack.decode(content, type=parcel.Parcel)
+        received = msgspec.msgpack.decode(content, type=parcel.Parcel).relocated()
     changes = isinstance(step, Replace) or replacing.journal_file().exists()
     with replacing.locked() if changes else contextlib.nullcontext():
         scope, found = await _survey(job)
