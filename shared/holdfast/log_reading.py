@@ -31,30 +31,34 @@ async def answer(state: Path, folders: Sequence[str], request: LogsRequest) -> L
             return await asyncio.to_thread(read, state, folders, request)
     except TimeoutError:
         return Refused(reason=f"the disk of {state} does not answer: see the kernel's log there")
-    except OSError as error:
-        return Refused(reason=f"{error.filename} cannot be read: {error.strerror}")
 
 
 def read(state: Path, folders: Sequence[str], request: LogsRequest) -> LogsReply:
-    """Return the ends of the logs, which share the room in one message. Raises OSError."""
-    found: list[tuple[float, str]] = []
+    """Return the ends of the logs, which share the room in one message."""
+    found, logs = list[tuple[float, str]](), list[LogTail]()
     for folder in folders:
-        with contextlib.suppress(FileNotFoundError), os.scandir(state / folder) as entries:
-            found += [
-                (entry.stat().st_mtime, f"{folder}/{entry.name}")
-                for entry in entries
-                if _is_wanted(entry.name, request) and entry.is_file(follow_symlinks=False)
-            ]
-    newest = sorted(found)[-MAX_FILES:]
-    logs = []
+        try:
+            with contextlib.suppress(FileNotFoundError), os.scandir(state / folder) as entries:
+                found += [
+                    (entry.stat().st_mtime, f"{folder}/{entry.name}")
+                    for entry in entries
+                    if _is_wanted(entry.name, request) and entry.is_file(follow_symlinks=False)
+                ]
+        except OSError as error:
+            logs.append(_unreadable(folder, error))
+    newest = sorted(found)[len(logs) - MAX_FILES :]
     for modified, file in newest:
         try:
             content = _read_lines(state / file, request.lines, MAX_BYTES // len(newest))
         except OSError as error:
-            logs.append(LogTail(file=file, modified=modified, content=b"", problem=str(error)))
+            logs.append(_unreadable(file, error))
         else:
             logs += [LogTail(file=file, modified=modified, content=content)] if content else []
     return LogsReply(logs=logs, omitted=len(found) - len(newest))
+
+
+def _unreadable(file: str, error: OSError) -> LogTail:
+    return LogTail(file=file, modified=0.0, content=b"", problem=error.strerror or "an error")
 
 
 def _is_wanted(file: str, request: LogsRequest) -> bool:

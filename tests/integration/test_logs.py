@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 
 import pytest
 import pytest_asyncio
@@ -18,6 +19,7 @@ from tests.support.cluster_fixture import running
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
+PROGRAM = (sys.executable, "-m", "holdfast.console")
 SECRET = "Xk29-fq7"
 LEAKS = f"printf '[red]{SECRET}\\033[2J\\n'; exit 1\n"
 AGENT = f"""#!/bin/sh
@@ -50,7 +52,9 @@ async def cluster(tmp_path_factory):
 
 
 async def run_logs(cluster, *arguments):
-    return await ask(cluster.holdfast("logs", *arguments), timeout=60)
+    """Run the command as on a workstation, which has the key and none of the machines' disks."""
+    keys = ["--config", str(cluster.local.config), "--secrets", str(cluster.local.secrets)]
+    return await ask([*PROGRAM, "logs", *arguments, *keys], timeout=60)
 
 
 async def wait_for_secret(cluster, *arguments, folder: str) -> None:
@@ -116,18 +120,18 @@ async def test_root_on_a_host_reads_its_logs_without_an_operators_key(cluster, t
     }
     key = "failover_decider.nk"
     (tmp_path / key).write_bytes((cluster.local.secrets / owner / key).read_bytes())
-    program = cluster.holdfast()[:3]
     environment = [f"HOLDFAST_{name}={value}" for name, value in variables.items()]
     done = await ask(
-        ["env", "-u", "HOLDFAST_HOME", *environment, *program, "logs", GROUP], timeout=60
+        ["env", "-u", "HOLDFAST_HOME", *environment, *PROGRAM, "logs", GROUP], timeout=60
     )
     assert (done.code, SECRET in done.output) == (0, True), done
 
 
-async def test_a_node_that_is_off_is_named(cluster):
-    (standby,) = {"alpha", "beta"} - {await cluster.owner()}
-    await cluster.local.place(standby).kill()
+async def test_the_logs_of_a_node_that_is_off_are_read_only_from_its_disk(cluster):
+    owner = (await cluster.seen("role_command_failed")).data["node"]
+    await cluster.local.place(owner).kill()
+    assert SECRET in (await ask(cluster.holdfast("logs", GROUP, "--on", owner), timeout=60)).output
+
     done = await run_logs(cluster, GROUP, "--json")
     assert done.code == 1
-    assert [one.partition(":")[0] for one in done.json()["problems"]] == [standby]
-    assert done.json()["logs"]
+    assert [one.partition(":")[0] for one in done.json()["problems"]] == [owner]

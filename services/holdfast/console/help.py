@@ -6,7 +6,7 @@ from rich.panel import Panel
 from rich.table import Table
 
 TASKS = {
-    "Inspect the cluster": "status health events incidents why ack audit doctor report web",
+    "Inspect the cluster": "status health events incidents why logs ack audit doctor report web",
     "Move, stop and start": "switchover stop start group try rehearse whatif",
     "Change what is protected": "protect unprotect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",

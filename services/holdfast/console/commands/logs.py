@@ -3,9 +3,7 @@
 import asyncio
 import contextlib
 import getpass
-import os
-from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 from cyclopts import Parameter, validators
@@ -20,13 +18,14 @@ from holdfast.client.connection import (
     Unreachable,
     Which,
     connected,
-    this_place,
 )
 from holdfast.client.leader import read_status
 from holdfast.client.terminal import print_json, report, warn
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import did_you_mean
+from holdfast.console.doctor import access
 from holdfast.errors import HoldfastError
+from holdfast.keys.confirmation import OPERATOR
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import program_logs
@@ -41,6 +40,26 @@ LEADER_WITHIN = 3.0
 Lines = Annotated[int, Parameter(validator=validators.Number(gte=1, lte=MAX_LINES))]
 Replies = list[tuple[str, LogsReply | Refused]]
 """By place."""
+SILENT = (
+    "it does not answer: see `holdfast status` for whether it is up and of this version, or run "
+    "this command there as root"
+)
+
+
+class _Source(NamedTuple):
+    """A service that serves logs, and the folders that hold them."""
+
+    place: str
+    subject: str
+    folders: tuple[str, ...]
+
+    @classmethod
+    def recovery(cls, node: str) -> "_Source":
+        return cls(node, subjects.recovery_admin(node), log_reading.NODE_FOLDERS)
+
+    @classmethod
+    def decider(cls, place: str) -> "_Source":
+        return cls(place, subjects.admin("decider"), log_reading.DECIDER_FOLDERS)
 
 
 async def logs(
@@ -73,88 +92,75 @@ async def logs(
     json
         Print the logs as JSON.
     """
-    target = which.to_read()
+    here = access.find(which)
     wanted = LogsRequest(operator=getpass.getuser(), place="", name=name, part=part, lines=lines)
-    if target.place:
-        cluster, replies = target.cluster, _read_here(target.cluster, wanted, on)
-    else:
-        try:
-            cluster, replies = await _ask_cluster(target, wanted, on)
-        except Unreachable as error:
-            if which != DEFAULT_CLUSTER or not this_place() or os.geteuid():
-                raise
-            cluster, replies = target.cluster, _read_here(target.cluster, wanted, on)
-            replies.append(("the other places", Refused(reason=error.problem)))
+    cluster, bus = here.last_known(), None
+    async with contextlib.AsyncExitStack() as stack:
+        if here.user != OPERATOR:
+            on = on or here.place
+            silence = f"without an operator's key, only the logs of {here.place} can be read"
+        else:
+            silence = SILENT
+            try:
+                target = Target(cluster=here.cluster, secrets=here.secrets)
+                bus = await stack.enter_async_context(connected(target))
+                cluster = await _find_newest(bus, cluster)
+            except Unreachable as error:
+                if not here.states:
+                    raise
+                silence = error.problem
+
+        async def fetch(source: _Source) -> tuple[str, LogsReply | Refused]:
+            request = replace(wanted, place=source.place)
+            reply = await _ask(bus, source.subject, request) if bus else None
+            if reply is None and (state := here.states.get(source.place)):
+                reply = log_reading.read(state, source.folders, request)
+            return source.place, reply or Refused(reason=silence)
+
+        replies = await asyncio.gather(*map(fetch, _list_sources(cluster, wanted, on)))
     return _show(replies, _list_other_logs(cluster, wanted), json=json)
 
 
-def _list_sources(
-    cluster: ClusterFile, wanted: LogsRequest, on: str | None
-) -> list[tuple[str, str]]:
-    """Return the place and the subject of each service to ask. Raises HoldfastError."""
-    name, parts, sources = wanted.name, set[str](), list[tuple[str, str]]()
+async def _find_newest(bus: Bus, known: ClusterFile) -> ClusterFile:
+    with contextlib.suppress(TimeoutError, HoldfastError):
+        async with asyncio.timeout(LEADER_WITHIN):
+            return await configurations.newest(bus, known, (await read_status(bus)).configuration)
+    return known
+
+
+async def _ask(bus: Bus, subject: str, request: LogsRequest) -> LogsReply | Refused | None:
+    with contextlib.suppress(BusError):
+        reply: LogsReply | Refused = await bus.request(
+            subject, request, LogsReply | Refused, timeout=REPLY_WITHIN
+        )
+        return reply
+    return None
+
+
+def _list_sources(cluster: ClusterFile, wanted: LogsRequest, on: str | None) -> list[_Source]:
+    """Return the services to ask. Raises HoldfastError."""
+    name, parts, sources = wanted.name, set[str](), list[_Source]()
     if group := cluster.groups.get(name):
         parts |= {*group.resources, program_logs.ROLE_COMMAND, program_logs.FOLLOWED}
-        sources += [(node, subjects.recovery_admin(node)) for node in group.nodes]
+        sources += map(_Source.recovery, group.nodes)
     if name in cluster.volumes:
         parts.add(program_logs.GRANT)
         if not group or wanted.part == program_logs.GRANT:
-            sources += [(node, subjects.recovery_admin(node)) for node in cluster.nodes]
+            sources += map(_Source.recovery, cluster.nodes)
     if name in cluster.nodes:
         parts.add(program_logs.FENCE)
-        sources += [(voter, subjects.admin("decider")) for voter in cluster.cluster.all_voters()]
+        sources += map(_Source.decider, cluster.cluster.all_voters())
     if not parts:
         cure = did_you_mean(name, {*cluster.groups, *cluster.volumes, *cluster.nodes})
         raise HoldfastError("there is no such group, node or volume", place=name, cure=cure)
     if wanted.part is not None and wanted.part not in parts:
         cure = did_you_mean(wanted.part, parts)
         raise HoldfastError(f"{name} has no such log", place=wanted.part, cure=cure)
-    places = {place for place, _ in sources}
+    places = {source.place for source in sources}
     if on is not None and on not in places:
         cure = did_you_mean(on, places)
-        raise HoldfastError(f"it keeps no log of {name}", place=f"--on {on}", cure=cure)
-    return [source for source in dict.fromkeys(sources) if on in (None, source[0])]
-
-
-async def _ask_cluster(
-    target: Target, wanted: LogsRequest, on: str | None
-) -> tuple[ClusterFile, Replies]:
-    cluster = target.cluster
-    async with connected(target) as bus:
-        with contextlib.suppress(TimeoutError, HoldfastError):
-            async with asyncio.timeout(LEADER_WITHIN):
-                status = await read_status(bus)
-                cluster = await configurations.newest(bus, cluster, status.configuration)
-        sources = _list_sources(cluster, wanted, on)
-        asked = (_ask(bus, subject, replace(wanted, place=place)) for place, subject in sources)
-        return cluster, list(await asyncio.gather(*asked))
-
-
-async def _ask(bus: Bus, subject: str, request: LogsRequest) -> tuple[str, LogsReply | Refused]:
-    try:
-        reply = await bus.request(subject, request, LogsReply | Refused, timeout=REPLY_WITHIN)
-    except BusError:
-        reply = Refused(
-            reason="it does not answer: see `holdfast status` for whether it is up and of this "
-            "version. Root on that machine can still read its logs"
-        )
-    return request.place, reply
-
-
-def _read_here(cluster: ClusterFile, wanted: LogsRequest, on: str | None) -> Replies:
-    """Read this machine's logs from its disk. Raises HoldfastError."""
-    here = this_place()
-    place, state = here["PLACE"], Path(here["STATE"])
-    if on not in (None, place):
-        cure = f"run this as root on {on}, or where an operator's key reaches the cluster"
-        raise HoldfastError(f"only the logs of {place} can be read", place=f"--on {on}", cure=cure)
-    _list_sources(cluster, wanted, on)  # refuses a wrong name
-    folders = (*log_reading.NODE_FOLDERS, *log_reading.DECIDER_FOLDERS)
-    try:
-        return [(place, log_reading.read(state, folders, wanted))]
-    except OSError as error:
-        problem = f"it cannot be read: {error.strerror}"
-        raise HoldfastError(problem, place=str(error.filename), cure="run this as root") from error
+        raise HoldfastError(f"it keeps no log of {name}", place=on, cure=cure)
+    return [source for source in dict.fromkeys(sources) if on in (None, source.place)]
 
 
 def _list_other_logs(cluster: ClusterFile, wanted: LogsRequest) -> list[str]:
@@ -188,7 +194,7 @@ def _show(replies: Replies, notes: list[str], *, json: bool) -> int:
             notes = [*notes, f"{place} has {reply.omitted} older logs: name a resource"]
         for tail in reply.logs:
             if tail.problem:
-                problems.append(f"{place}: {tail.problem}")
+                problems.append(f"{place}: {tail.file} cannot be read: {tail.problem}")
                 continue
             lines = tail.content.decode(errors="replace").replace("\r\n", "\n").split("\n")
             log = _Log(place=place, file=tail.file, modified=utc(tail.modified), lines=lines)
