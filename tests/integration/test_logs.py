@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 
 from holdfast.bus import subjects
-from holdfast.console.provision import operators
+from holdfast.console.provision import credentials, operators
 from holdfast.console.sandbox.demo.processes import ask
 from holdfast.keys import operators as listed
 from holdfast.structs import replace
@@ -47,6 +47,7 @@ async def cluster(tmp_path_factory):
 
     made = RunningCluster(folder / "cluster", edit=edit)
     made.check = folder / "check"
+    credentials.initialise(made.local.cluster, made.local.secrets, tls=True)
     async with running(made) as started:
         yield started
 

@@ -173,5 +173,5 @@ async def _run(job: bytes) -> Done | Failed:
         with contextlib.suppress(msgspec.DecodeError):
             result: Done | Failed = msgspec.msgpack.decode(ended.output, type=Done | Failed)
             return result
-    _log.error("%s has failed: %s", _PROGRAM, ended.reason)
+    _log.error("%s has failed: %s", _PROGRAM, ended.diagnosis)
     return Failed(problem=f"its step has failed: {ended.how}", cure="see the log of recovery there")
