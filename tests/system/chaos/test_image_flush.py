@@ -51,7 +51,10 @@ class CachingCluster(VolumeCluster):
 
     @contextlib.asynccontextmanager
     async def mounted_by_hand(self):
-        """`outer` is a file system on the attached volume, and `inner` one in a file on that."""
+        """`outer` is a file system on the attached volume, and `inner` one in a file on that.
+
+        The group is stopped afterwards, so that nothing stays attached.
+        """
         try:
             await self.shell(
                 f"disk=$(holdfast volume attach {BY_HAND}); mkfs.ext4 -qF $disk\n"
@@ -60,16 +63,19 @@ class CachingCluster(VolumeCluster):
             )
             yield
         finally:
+            # Removing a folder detaches its mount's copies in the namespaces of other tests.
             await self.shell(
-                "set +e; fsfreeze --unfreeze outer; sync -f inner; umount inner outer\n"
-                f"for try in 1 2 3; do holdfast volume detach {BY_HAND} && break; sleep 1; done"
+                "set +e; fsfreeze --unfreeze outer; sync -f inner\n"
+                "for point in inner outer; do umount $point; rmdir $point; sleep 1; done\n"
+                f"for try in 1 2 3; do holdfast volume detach {BY_HAND} && break; sleep 1; done\n"
+                f"holdfast stop {GROUP}"
             )
 
     async def require_file(self, image, name):
         """Fail unless each file system in the image's folder has the file."""
         await self.shell(
             f"mkdir {name}; cp --sparse=always {image}/*.raw {name}; cd {name}; mkdir a b c\n"
-            "trap 'umount a c b' EXIT\n"
+            "trap 'umount a c b; rmdir a c b' EXIT\n"
             f"mount -o loop {MOUNTED}.raw a; mount -o loop {BY_HAND}.raw b\n"
             "mount -o loop b/image c\n"
             f"for point in a b c; do seq 20000 | cmp - $point/{name}; done"
@@ -90,7 +96,6 @@ async def test_an_image_has_the_last_writes_or_says_that_it_may_not(folder):
         async with cluster.mounted_by_hand():
             await last_writes_are_there(cluster, owner)
             await a_flush_hangs(cluster)
-        await cluster.shell(f"holdfast stop {GROUP}")
         made, warned = await cluster.image(f"snapshot create {GROUP} stopped")
         assert (made["flushed"], warned) == (True, False)
 
@@ -121,9 +126,9 @@ async def a_flush_hangs(cluster):
         )
     (made, warned), exported = results[0], json.loads(results[1])
     assert (made["flushed"], exported["flushed"], warned) == (False, False, True)
-    for name in "snapshot_created", "export_finished":
+    for name, result in ("snapshot_created", made), ("export_finished", exported):
         seen = await cluster.seen(name, since=since)
-        assert seen.data["flush_problem"] == made["flush_problem"] != ""
+        assert seen.data["flush_problem"] == result["flush_problem"] != ""
     plan = await cluster.shell(f"holdfast volume restore {GROUP} --snapshot late --dry-run")
     assert made["flush_problem"] in " ".join(plan.split())
     assert not [one for one in cluster.follower.seen if one.name == "lease_lost"]

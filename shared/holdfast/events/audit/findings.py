@@ -144,8 +144,9 @@ CURES = {
     f"record. If the bus's store was lost: {_ACKNOWLEDGE}",
     Kind.FALSE_SIGNATURE: "it was forged, unless your public_keys.json and pins.json are older "
     "than the record: copy both from the folder of `holdfast init`",
-    Kind.UNSIGNED: "a proof is missing. For a file, give --heads and --secrets; for the cluster, "
-    "audit again when `holdfast status` is healthy. With --no-signed, the audit does without it",
+    Kind.UNSIGNED: "a proof is missing, which --no-signed accepts. For a file, give --heads and "
+    "--secrets. For the cluster, audit again when `holdfast status` is healthy. For a place that "
+    f"was removed or lost: {_ACKNOWLEDGE}",
     Kind.EDITED: "this event was edited outside its hash: export the log again, and find out who "
     "could write the bus's store or this file",
 }

@@ -139,7 +139,7 @@ def upgrade(site: Site) -> None:
     # The services of 0.1.0 do not answer the doctor.
     expected = "skip" if site.builds["released"].version == "0.1.0" else "pass"
     assert [one["result"] for one in lines if one["check"] == "places"] == [expected], lines
-    report = json.loads(site.desk.run("holdfast audit verify --json 2>audit.err"))
+    report = json.loads(site.desk.run("holdfast audit verify --no-signed --json 2>audit.err"))
     unsigned = site.builds["released"].version < "0.5.0"
     assert not unsigned or all(one["unsigned"] for one in report["producers"]), report
     site.desk.run("holdfast upgrade wheels")
