@@ -222,8 +222,7 @@ async def require_unmoved(bus: Bus, shown: Iterable[GroupStatus]) -> None:
     """Raise HoldfastError if a group has moved while a person was reading a plan about it."""
     before = {one.group: seen(one) for one in shown}
     if before and (change := describe_change(await read_status(bus, brief=True), before)):
-        problem, _, cure = change.partition(": ")
-        raise HoldfastError(problem, place="the plan", cure=cure)
+        raise HoldfastError("is outdated, so nothing is changed", place="the plan", cure=change)
 
 
 def stopped(group: GroupStatus) -> bool:

@@ -11,6 +11,7 @@ from holdfast.bus.bus import BusError
 from holdfast.client.groups import require_unmoved
 from holdfast.client.notifier import open_troubles
 from holdfast.client.sign_in import NOBODY
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.errors import HoldfastError
 from holdfast.keys import confirmation
 from holdfast.wire import Begun, Refused, StatusRequest
@@ -125,7 +126,9 @@ async def test_an_outdated_dialog_moves_nothing(tmp_path: Path) -> None:
             shown = await cluster.status_where(lambda now: now.groups[0].runs, "ledger runs")
             await require_unmoved(cluster.operator, shown.groups)
             for node in moves:  # another operator
-                code, said = await cluster.command("switchover", "ledger", "--to", node)
+                code, said = await run(
+                    cluster.holdfast("switchover", "ledger", "--to", node), timeout=90
+                )
                 assert code == 0, said
             before = await cluster.status_where(lambda now: now.groups[0].runs, "ledger runs")
             with pytest.raises(HoldfastError):  # as a command that has shown a plan
