@@ -177,6 +177,16 @@ def test_a_late_pulse_of_a_monitor_says_nothing_against_a_watchdog() -> None:
     assert watchdog_signals(world) == []
 
 
+def test_a_node_whose_voter_answers_cannot_be_confirmed_off() -> None:
+    world = world_with(IDLE)
+    world.hosts["alpha"].alive = False  # its pulses end, but its decider keeps running
+    world.run(13.0)
+    assert isinstance(world.vouch("confirm", "alpha"), Refused)
+    world.kill("alpha")
+    world.run(10.0)
+    assert isinstance(world.vouch("confirm", "alpha"), Begun)
+
+
 def test_an_operators_word_is_a_proof_for_a_node_that_is_silent() -> None:
     world = world_with(IDLE)
     assert isinstance(world.vouch("confirm", "alpha"), Refused)

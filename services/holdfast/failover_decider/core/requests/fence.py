@@ -99,4 +99,16 @@ def _against(step: Step, view: NodeView, request: FenceRequest) -> str:
             f"its last pulse came {silent:.1f} s ago: switch it off first, and confirm when it has "
             f"been silent for {step.state.timing.ttl:g} s"
         )
+    if _votes(step, view):
+        return (
+            "its voter still answers, so the machine is running: start Holdfast's other services "
+            "there, or switch it off and confirm again"
+        )
     return ""
+
+
+def _votes(step: Step, view: NodeView) -> bool:
+    """Return whether the silent node's voter answers. A newcomer's voter would prove nothing."""
+    state, heard = step.state, step.state.voters_heard.get(view.node)
+    recent = heard is not None and step.now - heard < state.timing.leader_ttl
+    return bool(state.rules_of_2_0) and recent and view.newcomer is None
