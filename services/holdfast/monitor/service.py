@@ -3,7 +3,6 @@
 import asyncio
 import logging
 from collections import deque
-from resource import RLIMIT_NOFILE, getrlimit, setrlimit
 
 from holdfast import clock
 from holdfast.bus import subjects
@@ -17,8 +16,9 @@ from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
 from holdfast.kinds.ocf import times
 from holdfast.kinds.systemd import packages
-from holdfast.limits import MAX_CHECKS, MAX_RESOURCES
+from holdfast.limits import MAX_CHECKS
 from holdfast.local import boot, machine, ticks
+from holdfast.local.descriptors import allow_descriptors
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.migrations import Migrations
@@ -61,15 +61,7 @@ async def main(rt: Runtime) -> None:
             place="--place",
             cure="run the monitor on nodes only; a witness has nothing to observe",
         )
-    _raise_descriptor_limit()
     await Monitor(rt).run()
-
-
-def _raise_descriptor_limit() -> None:
-    """Allow a descriptor for each process and each check. The usual soft limit is 1024."""
-    soft, hard = getrlimit(RLIMIT_NOFILE)
-    needed = 2 * MAX_RESOURCES * (1 + MAX_CHECKS)
-    setrlimit(RLIMIT_NOFILE, (max(soft, min(needed, hard)), hard))
 
 
 class Monitor:
@@ -306,6 +298,7 @@ class Monitor:
         if not self._supervisor.observes(watch.resources):
             await self._rt.catch_up()  # they run as recovery's cluster file has them
         self._migrations.watch(watch.migrating or {}, clock.monotonic())
+        allow_descriptors(len(watch.resources) * (1 + MAX_CHECKS))  # its process, and its checks
         self._strains.watch(watch)
         self._started.note(self._rt.cluster, watch.resources)
         if not self._supervisor.observes(watch.resources):

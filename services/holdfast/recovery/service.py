@@ -23,6 +23,8 @@ from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
 from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
+from holdfast.limits import MAX_CHECKS
+from holdfast.local.descriptors import allow_descriptors
 from holdfast.local.stopping import end
 from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
@@ -174,6 +176,7 @@ class Recovery:
     async def run(self) -> None:
         """Work until stopping."""
         self._rt.paths.start(self._rt.spawn)
+        self._allow_descriptors()
         self._record_lapse()
         self._groups.run()
         self._rehearsals.resume()
@@ -302,11 +305,17 @@ class Recovery:
 
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""
+        self._allow_descriptors()
         self._groups.reconfigured()
         self._releases.reconfigured()
         self._roles.reconfigured()
         self._rehearsals.changed()
         self._reporter.changed.set()
+
+    def _allow_descriptors(self) -> None:
+        """Each running program takes one, and each group some more while it starts."""
+        groups = self._rt.cluster.groups.values()
+        allow_descriptors(sum(len(group.resources) + 2 * MAX_CHECKS for group in groups))
 
     def _group_changed(self) -> None:
         if not self._reviews:

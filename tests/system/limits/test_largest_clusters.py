@@ -24,17 +24,18 @@ from tests.support.follower import Follower, event
 from tests.support.largest import GROUPS, NODES, RESOURCES, Size, cluster_text
 
 SIZES = {
+    "volumes": Size(nodes=2, witnesses=1, voters=3, copies=2, resources=5),
     "resources": Size(nodes=2, witnesses=1, voters=3, copies=2),
     "machines": Size(volumes=0, resources=1, group_nodes=2),
     "everything": Size(),
     "small": Size(nodes=2, witnesses=1, voters=3, copies=2, groups=8, volumes=8, resources=3),
 }
-"""One small machine carries the first two, each of which has some of the bounds."""
+"""One small machine carries the first three, each of which has some of the bounds."""
 PATIENCE = 900.0
 
 
 @pytest.mark.timeout(4 * PATIENCE)
-@pytest.mark.parametrize("name", os.environ.get("SIZES", "resources machines").split())
+@pytest.mark.parametrize("name", os.environ.get("SIZES", "volumes resources machines").split())
 async def test_the_cluster_works(name: str, tmp_path_factory: pytest.TempPathFactory) -> None:
     size, folder = SIZES[name], tmp_path_factory.mktemp("c")
     async with _running(size, folder) as (cluster, bus, events):
@@ -74,6 +75,7 @@ async def _running(size: Size, folder: Path) -> AsyncIterator[tuple[LocalCluster
             finally:
                 await events.close()
                 await bus.close()
+                await asyncio.gather(*(place.kill() for place in cluster.places.values()))
 
 
 async def _all_run(bus: Bus, may_own: Callable[[str | None], bool]) -> StatusReply:
