@@ -33,12 +33,12 @@ class Stranded(NamedTuple):
         def give(option: str, value: str) -> str:
             # Without backticks, a refusal does not offer the option as the one to take.
             words = f"{option} {shlex.quote(value)}"
-            return f"run `{protect} {words}`" if protect else f"give {words}"
+            return f"on the owner, run `{protect} {words}`" if protect else f"give {words}"
 
         if self.use.among_others:
             remedy = "give it --exclude for that folder, and copy the folder in a job of its own"
         elif job.timer and unit:
-            remedy = f"install it on every node, start it on the owner, {give('--with', job.timer)}"
+            remedy = f"install it on every node, start it, and {give('--with', job.timer)}"
         elif job.title.startswith("the timer"):
             remedy = f"add `ExecCondition={guard}` to its service"
         else:

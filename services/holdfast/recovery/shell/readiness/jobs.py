@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import importlib
 import shlex
 from collections.abc import Callable
 from pathlib import Path
@@ -38,7 +39,9 @@ class Jobs:
         if not self._folders:
             return
         with contextlib.suppress(ActionFailed, ImportError, OSError):
-            # Recovery also runs without the extra `host`.
+            # Recovery also runs without the extra `host`. On a busy node, the first import takes
+            # seconds, in which the lease must be renewed.
+            await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.jobs")
             from holdfast.kinds.systemd import schedules
 
             async with asyncio.timeout(SEARCH_WITHIN):
@@ -78,6 +81,7 @@ class Jobs:
 
 async def survey(search: JobSearch) -> list[str]:
     """Return a sentence for each job that a proposed group would strand. Raises ActionFailed."""
+    await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.jobs")
     from holdfast.kinds.systemd import jobs, scripts
 
     service = scripts.Service(units=search.units, folders=search.folders)
