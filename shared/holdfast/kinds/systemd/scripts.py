@@ -19,6 +19,9 @@ from holdfast.local.mounts import within
 MOST_BYTES, MOST_FILES, LONGEST_LINE, LONGEST_VALUE = 1 << 18, 64, 8192, 1024
 _LOCAL_PATH = "/usr/local/sbin:/usr/local/bin"
 _SYSTEM_PATH = ("/usr/sbin", "/usr/bin", "/sbin", "/bin")
+_SOFTWARE = (*_SYSTEM_PATH, "/usr/lib", "/usr/libexec", "/usr/share", "/lib", "/etc/init.d")
+_WORTH_READING = re.compile(r"rsync|rclone|borg|restic|_dump|sqldump|db-dump|/(opt|root|srv)/")
+"""The system's own scripts are long. They are read only with such a word, or a data folder."""
 _COPIES = re.compile(
     r"rsync|rclone|tar|zip|7za?|borg|restic|kopia|duplicity|rdiff-backup|unison|lftp|s3cmd|aws"
     r"|rsnapshot|borgmatic|proxmox-backup-client"
@@ -76,6 +79,7 @@ class Shell:
     variables: dict[str, str]
     read: set[str] = field(default_factory=set)
     """The files that were read."""
+    _programs: dict[str, set[str]] = field(default_factory=dict)
 
     def uses(self, text: str, file: str, *, sourced: bool = False) -> Iterator[Use]:
         """Yield each use of the data that no check of the node's role protects."""
@@ -203,7 +207,16 @@ class Shell:
             own = [one for one in folders if one.startswith("/") and one not in _SYSTEM_PATH]
             # The system's scripts are many, so only the job's own command is looked up there.
             for folder in dict.fromkeys([*own, *(() if self.read else _SYSTEM_PATH)]):
-                yield f"{folder}/{word}"
+                if word in self._programs_in(folder):
+                    yield f"{folder}/{word}"
+
+    def _programs_in(self, folder: str) -> set[str]:
+        if folder not in self._programs:
+            self._programs[folder] = set()
+            with contextlib.suppress(OSError, ValueError):
+                if not is_below(file_trees.follow(folder, self.avoided).target, self.avoided):
+                    self._programs[folder] = set(os.listdir(image.host_root() + folder))
+        return self._programs[folder]
 
     def _absolute(self, word: str) -> str:
         return "/" + os.path.normpath(os.path.join(self.directory, word)).lstrip("/")
@@ -217,7 +230,8 @@ class Shell:
             return ""
         if text := text_of(image.host_root() + real):
             self.read.add(real)
-        return text
+        named = any(folder in text for folder in self.service.folders)
+        return text if named or not is_below(real, _SOFTWARE) or _WORTH_READING.search(text) else ""
 
 
 def text_of(file: str) -> str:
