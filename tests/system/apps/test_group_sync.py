@@ -131,10 +131,9 @@ def test_a_power_cut_in_the_middle_leaves_the_old_files(site):
     alpha, beta = site.hosts
     before = beta.run(FILES)
     alpha.run(f"echo '    bind {alpha.address()}:8080' >>{CONFIGURATION}")
-    beta.run("sync")
     alpha.run(f"systemd-run --unit sync {SYNC}")
     site.until("the new file", lambda: beta.does(f"grep :8080 {CONFIGURATION}")[0] == 0)
-    site.until("the reload", lambda: "Reload" in beta.run("journalctl -u haproxy --since=-5s"))
+    beta.run("sync")
     beta.cut_power()
     alpha.run(f"systemctl stop sync; sed -i '$d' {CONFIGURATION}")
     beta.boot()

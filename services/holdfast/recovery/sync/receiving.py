@@ -96,14 +96,16 @@ class Receiver:
         journal = replacing.Journal(changes.old, [*reloads, *self._revivals(active)])
         try:
             kept = replacing.keep(changes.old) if changes.new else ""
-            # Until an instance has seen the new files, undoing them must leave it alone.
-            with replacing.replaced(changes.new, replace(journal, commands=reloads)):
-                self._check_readers()
-                for command in reloads:
-                    await programs.run(command, replacing.COMMAND_WITHIN)
-                for unit in tested:
-                    await self._test(unit, kept, failed_before=unit.name in failed_before)
-                replacing.record(journal)
+            with replacing.replaced(changes.new, journal):
+                try:
+                    self._check_readers()
+                    for command in reloads:
+                        await programs.run(command, replacing.COMMAND_WITHIN)
+                    for unit in tested:
+                        await self._test(unit, kept, failed_before=unit.name in failed_before)
+                except Unfit:  # no instance has seen the new files, so none is disturbed
+                    replacing.record(replace(journal, commands=reloads))
+                    raise
                 for unit in active:
                     await self._activate(unit)
         except Unfit as error:
