@@ -9,6 +9,8 @@ from holdfast.events.fields import MAX_MEMBERS
 from holdfast.limits import MAX_CHECKS, MAX_GROUP_RESOURCES, MAX_GROUPS, MAX_NODES, MAX_VOLUMES
 
 LONGEST_NAME = 64
+PATIENT = "start_timeout=300,stop_timeout=300"
+"""All hosts share the processors of one machine, and start all their groups at once."""
 TCP_CHECKS = 4
 """The other checks are of the kind `process`: the file would exceed 1 MiB otherwise."""
 
@@ -58,7 +60,7 @@ def cluster_text(size: Size, folder: Path, *, net: str = "127.0.0.", check_port:
         ring = [*nodes, *nodes][number % len(nodes) :]
         own = ring[: min(size.copies if number < size.volumes else size.group_nodes, len(nodes))]
         resources = [
-            f'{{kind="process",command=["sleep","9999"],checks=[{checks}]}}'
+            f'{{kind="process",command=["sleep","9999"],{PATIENT},checks=[{checks}]}}'
         ] * size.resources
         if number < size.volumes:
             lines += [f"[volumes.{VOLUMES[number]}]", 'driver = "replicated"', 'size = "16MiB"']
@@ -66,7 +68,7 @@ def cluster_text(size: Size, folder: Path, *, net: str = "127.0.0.", check_port:
                 file = folder / f"{nodes.index(node)}-{number}"
                 member = f'path="{file}.raw",socket="{file}.sock",port={23800 + number}'
                 lines.append(f"members.{node} = {{{member}}}")
-            resources[0] = f'{{kind="volume",volume="{VOLUMES[number]}"}}'
+            resources[0] = f'{{kind="volume",volume="{VOLUMES[number]}",{PATIENT}}}'
         lines += [f"[groups.{group}]", f"nodes = {own}", f"[groups.{group}.resources]"]
         lines += [f"{name}={one}" for name, one in zip(RESOURCES, resources, strict=False)]
     return "\n".join(lines) + "\n"

@@ -30,12 +30,12 @@ SIZES = {
     "everything": Size(),
     "small": Size(nodes=2, witnesses=1, voters=3, copies=2, groups=8, volumes=8, resources=3),
 }
-"""One small machine carries the first three, each of which has some of the bounds."""
+"""Each of the first three has some of the bounds. Two cores carry `volumes`, the default."""
 PATIENCE = 900.0
 
 
 @pytest.mark.timeout(4 * PATIENCE)
-@pytest.mark.parametrize("name", os.environ.get("SIZES", "volumes resources machines").split())
+@pytest.mark.parametrize("name", os.environ.get("SIZES", "volumes").split())
 async def test_the_cluster_works(name: str, tmp_path_factory: pytest.TempPathFactory) -> None:
     size, folder = SIZES[name], tmp_path_factory.mktemp("c")
     async with _running(size, folder) as (cluster, bus, events):
