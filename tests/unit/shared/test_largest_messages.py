@@ -62,6 +62,7 @@ _FIELDS_BY_SIZE = [
     (64, "Surveyed.running Surveyed.ports_in_use Surveyed.storage Surveyed.answers_from"),
     (64, "Details.accounts Details.mounts Details.filled Details.places Described.read"),
     (64, "Result.openings"),
+    (20, "Settings.further"),
     (20, "Settings.named Behaviour.ports Behaviour.held Behaviour.named Result.untried"),
     (10, "PlaceReply.services PlaceReply.problems FactsReply.devices Installed.certificates"),
     (10, "Details.lacks GuestFit.lacks GuestFit.doubts GuestFit.not_live Facts.units"),
