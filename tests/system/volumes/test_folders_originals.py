@@ -24,8 +24,15 @@ NOBODY = 65534
 
 @pytest.fixture(autouse=True)
 def usual_place(tmp_path, monkeypatch):
+    """The kind's own program still writes its list on this machine."""
+    real, existed = aside.ORIGINALS, aside.ORIGINALS.exists()
     monkeypatch.setattr(aside, "ORIGINALS", tmp_path / "originals")
     monkeypatch.setattr(os, "nice", lambda _: 0)
+    yield
+    if not existed:
+        with contextlib.suppress(OSError):
+            (real / closing.LIST).unlink()
+            real.rmdir()
 
 
 def private_folder(path: Path) -> str:
