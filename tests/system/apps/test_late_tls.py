@@ -13,9 +13,7 @@ GROUPS = """
 nodes = ["alpha", "beta"]
 resources.server = { kind = "process", command = ["sleep", "7777"] }
 """
-PROCESS = (
-    "cat /dev/null $(grep -ls '^sleep.7777' /proc/*/cmdline | sed s/cmdline/stat/) | cut -d' ' -f1"
-)
+PROCESS = "grep -las '^sleep.7777' /proc/[0-9]*/cmdline || true"
 
 
 def test_a_cluster_without_tls_is_refused_until_it_has_it(tmp_path):
