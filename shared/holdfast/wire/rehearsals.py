@@ -57,7 +57,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """A group's rehearsals on one node, for its pulse. Times are seconds since 1970."""
 
     outcome: Literal["passed", "failed", "cannot", ""] = ""
-    """Of the last one; empty: there was none. `cannot` never replaces `passed` or `failed`."""
+    """Of the last one; empty: there was none. `cannot` never replaces `passed`."""
     at: float = 0.0
     answered_after: Seconds | None = None
     reason: Annotated[str, prose(200)] = ""

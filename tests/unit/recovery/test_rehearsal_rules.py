@@ -138,6 +138,12 @@ def test_only_a_pass_or_a_failure_replaces_a_pass_or_a_failure(result):
     assert rules.standing(after(INTERRUPTED), 0.0, running=False) is None
 
 
+def test_a_failure_ends_when_the_service_answers_even_if_it_reads_no_data():
+    answered = replace(CANNOT, answered_after=0.5)
+    assert after(FAILED, answered).last.outcome == "cannot"
+    assert after(PASSED, answered).last.outcome == "passed"
+
+
 def test_a_failure_keeps_the_time_of_the_last_pass_and_ends_with_a_real_start():
     failed = after(FAILED, history=after(PASSED), at=NOW + 5)
     assert (failed.last.reason, failed.last.passed_at) == ("start db: it exited", NOW)

@@ -136,11 +136,12 @@ def finished(
     event: str | None = None,
     incident: str | None = None,
 ) -> History:
-    """With one more result. Only a pass or a failure replaces a pass or a failure."""
+    """Add a result. One without a verdict replaces no pass, and a failure only if the service has
+    answered: a service that reads no data can never pass."""
     last = history.last
     reason = f"{result.step}: {result.reason}" if result.outcome == "failed" else result.reason
     reason = head(reason, LONGEST_REASON)
-    known = last.outcome in ("passed", "failed")
+    known = last.outcome == "passed" or (last.outcome == "failed" and result.answered_after is None)
     if result.outcome != "interrupted" and (result.outcome != "cannot" or not known):
         last = Standing(
             outcome=result.outcome,

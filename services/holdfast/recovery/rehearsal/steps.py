@@ -87,6 +87,7 @@ class Steps:
         self, command: str, production: Callable[[], Awaitable[dict[str, Behaviour]]]
     ) -> Result:
         """Never raises, unless it is cancelled."""
+        answered_after = None
         try:
             await self._build()
             await self._start_all()
@@ -102,6 +103,7 @@ class Steps:
                 reply = await self._ask("run", within=needs.RUN_WITHIN, command=command)
                 ran = Ran(exit_code=reply.code, output="".join(reply.lines))
                 self._passed = replace(self._passed, ran=ran)
+            answered_after = self._passed.answered_after
             await self._judge_use()
             result = self._passed
         except Failed as error:
@@ -110,6 +112,7 @@ class Steps:
             last = Failed(next(reversed(self._began), ""), str(error), error.detail)
             result = await self._failure(last)
             result = replace(result, outcome="cannot", reason=str(error), cure=error.cure)
+            result = replace(result, answered_after=answered_after)
         except OSError as error:
             result = Result(outcome="cannot", reason=f"the sandbox cannot be built: {error}")
         if fault := await self._own_fault(passed=result.outcome == "passed"):
