@@ -9,7 +9,7 @@ from holdfast.codes import SentCode
 from holdfast.events.fields import BootId, EventId, GroupName, Reason, Seconds
 from holdfast.events.rehearsals import Outcome, StepName
 from holdfast.limits import MAX_GROUPS
-from holdfast.prose import prose
+from holdfast.prose import Bounded, prose
 from holdfast.wire.behaviour import Opening
 from holdfast.wire.message import Change, Message
 from holdfast.wire.surveys import MOST, Endpoint
@@ -53,7 +53,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """How the copy has answered at the ports of the request's `identify`."""
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
+class Standing(Bounded, frozen=True, kw_only=True):
     """A group's rehearsals on one node, for its pulse. Times are seconds since 1970."""
 
     outcome: Literal["passed", "failed", "cannot", ""] = ""

@@ -11,6 +11,7 @@ from msgspec import Meta
 
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Epoch, FlushProblem, GroupName, NodeName, VolumeName
+from holdfast.prose import Bounded
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -44,7 +45,7 @@ class VolumeInfo(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.name}.raw"
 
 
-class Manifest(msgspec.Struct, frozen=True, kw_only=True):
+class Manifest(Bounded, frozen=True, kw_only=True):
     """What an image holds. All its volumes are from one cut."""
 
     holdfast_image: int = FORMAT
