@@ -90,7 +90,7 @@ class Code(StrEnum):
         r" of the domain (?P<guest>.+?)(?: \(|,| and \d+ more$|$)")
 
     # An obstacle of `holdfast try` that only says that the node could not tell.
-    UNCHECKED = ("unchecked", _ALWAYS, r"^([\w-]+: )?(could not be checked|nothing was checked)")
+    UNCHECKED = "unchecked"
     # fmt: on
 
     def applies(self, sent: SentCode, text: str) -> bool:

@@ -81,6 +81,8 @@ class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
     unable: Reason = ""
     report: GroupReport | None = None
     obstacles: Annotated[list[Reason], Meta(max_length=32)] = []
+    unchecked: Annotated[list[int], Meta(max_length=32)] = []
+    """The indexes of the obstacles that only say that the node could not tell."""
     versions: Annotated[dict[Name, Reason], Meta(max_length=MAX_GROUP_RESOURCES)] = {}
     """The installed package of each resource, where one is known."""
     held: Reason = ""

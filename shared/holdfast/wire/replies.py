@@ -257,6 +257,8 @@ class Tried(Bounded, frozen=True, kw_only=True):
     """Why it could not; empty: it could, or runs it."""
     runs: bool = False
     obstacles: list[Reason] = []
+    unchecked: Annotated[list[int], Meta(max_length=32)] = []
+    """The indexes of the obstacles that only say that the node could not tell."""
     versions: dict[Name, Reason] = {}
     differs: Reason | None = ""
     """How its setup has come to differ from the owner's; None if they could not be compared."""

@@ -5,7 +5,6 @@ import pytest
 from holdfast.console.protect import failover
 from holdfast.console.protect.draft import appended
 from holdfast.failover_decider.shell.admin import UNANSWERED
-from holdfast.recovery.shell.readiness.inspection import too_slow
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus
 from holdfast.wire.replies import Tried
@@ -25,7 +24,7 @@ def problems(group=GROUP, silent=(), *, asked=True, **standby):
 
 
 def test_what_could_not_be_tried_is_no_problem():
-    assert not problems(obstacles=[too_slow(6), f"db: {too_slow(4)}", *UNANSWERED.obstacles])
+    assert not problems(obstacles=UNANSWERED.obstacles, unchecked=UNANSWERED.unchecked)
     assert not problems(asked=False)
 
 

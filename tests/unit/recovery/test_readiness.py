@@ -57,7 +57,7 @@ async def test_a_slow_look_takes_no_finding_back(tmp_path, monkeypatch):
     monkeypatch.setattr(ability, "WITHIN", 0.1)
     monkeypatch.setattr(poller, "BACKGROUND_WITHIN", 0.1)
     assert "a program is missing" in (await node.preflight()).unable
-    assert "could not be checked" in (await node.inspect(idle=True)).obstacles[0]
+    assert (await node.inspect(idle=True)).unchecked == [0]
 
 
 @pytest.mark.parametrize(("bound", "found"), [("", ["server", "box"]), ("127.0.0.1", [])])

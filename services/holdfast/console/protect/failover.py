@@ -8,7 +8,6 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.leader import read_status
 from holdfast.clock import monotonic
-from holdfast.codes import Code
 from holdfast.config import ClusterFile, machines
 from holdfast.events.fields import Health
 from holdfast.kinds.adoptable import stays_behind
@@ -58,9 +57,15 @@ def problems(
     yield from filter(None, known)
     # A distant host takes over only when a person says so.
     standbys = set(cluster.groups[name].nodes) - {group.owner, *cluster.distant()}
-    reasons = [(one.node, why) for one in tried for why in (one.unable, *one.obstacles) if why]
+    reasons = [(one.node, one.unable) for one in tried if one.unable]
+    reasons += [
+        (one.node, why)
+        for one in tried
+        for index, why in enumerate(one.obstacles)
+        if index not in one.unchecked
+    ]
     for node, why in reasons if tried else group.unready.items():
-        if node in standbys and why not in known and not Code.UNCHECKED.phrase.search(why):
+        if node in standbys and why not in known:
             yield f"{node} is not ready: {why}"
     yield from _of_owners_loss(cluster, status, group)
 

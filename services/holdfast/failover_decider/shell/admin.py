@@ -85,7 +85,9 @@ from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, Surve
 SURVEY_WITHIN = 45.0
 SILENT = "its recovery does not answer: is it up, and of this version? See `holdfast status`"
 SEARCHING = "its owner still searches for what a move would disturb: try again"
-UNANSWERED = PreflightReply(obstacles=["nothing was checked: recovery there did not answer"])
+UNANSWERED = PreflightReply(
+    obstacles=["nothing was checked: recovery there did not answer"], unchecked=[0]
+)
 Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """A thorough preflight by recovery on a node: group, node, boot."""
 MOST_PROBLEMS = 10
@@ -171,7 +173,9 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
         if runs
         else why_not(state, group, node, clock.monotonic(), asked=True)
     )
-    obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
+    obstacles = list(filter(None, [failed_start(state, group, node)]))
+    unchecked = [len(obstacles) + index for index in preflight_reply.unchecked]
+    obstacles += preflight_reply.obstacles
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
         obstacles += filter(None, [report.jobs, report.id_conflict or ""])
@@ -183,6 +187,7 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
         unable=unable,
         runs=runs,
         obstacles=obstacles,
+        unchecked=unchecked,
         versions=preflight_reply.versions,
         not_live=not_live if state.cluster.groups[group].migrates_live() else None,
     )

@@ -9,6 +9,7 @@ import shutil
 
 from holdfast import checks
 from holdfast.checks import names
+from holdfast.codes import Code, Coded
 from holdfast.config.model import Resource, TcpCheck, VolumeResource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
@@ -40,12 +41,18 @@ done
 async def obstacles(plan: GroupPlan, *, idle: bool) -> list[str]:
     """What is likely to be in the way of a start here. `idle`: the group runs on no node."""
     found = await asyncio.gather(*(_obstacle(plan, name, idle) for name in plan.startable))
-    return [f"{name}: {why}" for name, why in zip(plan.startable, found, strict=True) if why]
+    return [_name(name, why) for name, why in zip(plan.startable, found, strict=True) if why]
+
+
+def _name(resource: str, obstacle: str) -> str:
+    text = f"{resource}: {obstacle}"
+    return Coded(text, obstacle.code) if isinstance(obstacle, Coded) else text
 
 
 def too_slow(seconds: float) -> str:
     """No answer is not a yes."""
-    return f"could not be checked within {seconds:g} s: the node is busy, or something hangs"
+    text = f"could not be checked within {seconds:g} s: the node is busy, or something hangs"
+    return Coded(text, Code.UNCHECKED)
 
 
 async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
@@ -63,7 +70,7 @@ async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
     except TimeoutError:
         return too_slow(WITHIN)
     except Exception as error:  # a question must not end the service that holds the lease
-        return f"could not be checked: {error!r}"
+        return Coded(f"could not be checked: {error!r}", Code.UNCHECKED)
 
 
 def _brought(plan: GroupPlan, before: list[Resource]) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from msgspec import UNSET, UnsetType
 
 from holdfast import clock
+from holdfast.codes import Code, code_of
 from holdfast.events import Health
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.local.stopping import end
@@ -227,7 +228,11 @@ class Readiness:
         if found is None:
             found, obstacles = self.unable, [*obstacles, inspection.too_slow(BACKGROUND_WITHIN)]
         versions, _ = await asyncio.gather(inspection.versions(self._plan), self._find_local_data())
-        return PreflightReply(unable=found, obstacles=obstacles[:32], versions=versions)
+        obstacles = obstacles[:32]
+        unchecked = [index for index, one in enumerate(obstacles) if code_of(one) == Code.UNCHECKED]
+        return PreflightReply(
+            unable=found, obstacles=obstacles, unchecked=unchecked, versions=versions
+        )
 
     async def refresh(self) -> None:
         """What is due, every POLL_INTERVAL and when the group's phase has changed."""
