@@ -126,6 +126,7 @@ def _write(wanted: Entries) -> None:
     staged = {path: places[path].parent / _STAGE / places[path].name for path in files}
     for stage in {file.parent for file in staged.values()}:
         stage.mkdir(0o700)
+        stage.chmod(0o700)  # a default ACL of its parent may have narrowed that
     for path, entry in files.items():
         _create(str(staged[path]), entry)
     for path in sorted(files, key=lambda path: files[path].kind == "link"):  # its target goes first
