@@ -298,10 +298,10 @@ class _Level:
 
         With `wait`, an instance has as long to stop as the agent should have waited for it.
         """
-        path, order = await self._prepared(device)
-        agent = await program.describe(path)
+        agent = await program.describe(program.find(device.agent))
         if device.accept_unproven_off or not ec2.says_off_early(agent):
             return ""
+        _, order = await self._prepared(device)
         deadline = monotonic() + (times.limit(agent, device, order, "off") if wait else 0)
         login = Login(order, device.timeout)
         for instance in login.guests:
