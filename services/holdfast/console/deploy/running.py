@@ -78,7 +78,7 @@ class Moving:
 
     @property
     def may_move(self) -> bool:
-        """Whether any of them is given."""
+        """Return whether the options allow the command to move groups."""
         return self.move or self.move_if_needed or self.move_anyway
 
 

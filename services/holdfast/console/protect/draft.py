@@ -84,9 +84,9 @@ class Found:
     idle: list[str] = field(default_factory=list)
     """Further folders that it may write."""
     may_write: list[str] = field(default_factory=list)
-    """Of a service of root, the folders that it names. Any file in them may be its own."""
+    """A service that runs as root names these folders, so any file in them may be its data."""
     for_people: bool = False
-    """It acts as the people who use it, so their files may be its data."""
+    """The service acts under its users' accounts, so their files may be its data."""
     unsearched: str = ""
     """The folder in which the search of the disks has run out of time."""
     dependents: list[str] = field(default_factory=list)
@@ -102,7 +102,7 @@ class Found:
     published: dict[tuple[int, str], Inside] = field(default_factory=dict)
     """The ports that lead into its containers, by number and transport protocol."""
     speaks: dict[tuple[int, str], Speaks] = field(default_factory=dict)
-    """What its ports are known to speak. Any other port is sent nothing."""
+    """Each of these ports is known to speak this protocol. Any other port is sent nothing."""
     http: frozenset[int] = frozenset()
     """The ports that the operator has named with --http."""
     dry_run: bool = False

@@ -20,7 +20,7 @@ TRY_WITHIN, ASK_AGAIN = 20.0, 2.0
 
 
 class Judged(NamedTuple):
-    """What would defeat a failover, and how the standbys differ, which need not."""
+    """The problems would defeat a failover. The standbys' differences may be harmless."""
 
     problems: list[str]
     differences: list[str]

@@ -43,7 +43,7 @@ class Guest:
     layers: Mapping[str, Sequence[str]]
     """Of a disk on the host: its file or device, and then its backing files."""
     storage: Mapping[str, str]
-    """What each of these lies on."""
+    """This names the storage on which each of the disk's files lies."""
     persistent: bool = True
     autostart: bool = False
     saved: Sequence[str] = ()
