@@ -11,7 +11,7 @@ import msgspec
 
 from holdfast.client import arguments, cures, migrations, rehearsals, volume_view
 from holdfast.client.cures import Cure
-from holdfast.events.fields import Health, Layer
+from holdfast.events.fields import Health, Layer, resource_entity
 from holdfast.events.sentences.words import number
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.probes import ProbeName, effect_of
@@ -103,7 +103,7 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
             applied = bool(node.configuration and reply.configuration)
             wrong = (applied or bool(node.configuration_problem)) and not announced
             yield Finding(_configured(node, reply.configuration), wrong)
-        for found in _node(node, dead):
+        for found in _node(node, dead, groups):
             if node.command and f"`{node.command}`" in found.text:
                 yield replace(found, command=node.command)
             else:
@@ -199,7 +199,7 @@ def _absence(node: NodeStatus) -> str:
     return "" if node.lease_valid else lacks
 
 
-def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+def _node(node: NodeStatus, dead: set[str], in_maintenance: set[str]) -> Iterator[Finding]:
     if absence := _absence(node):
         yield Finding(absence, cures=(cures.of_silence(node.node),))
     if node.watchdog is not None and node.watchdog.problem:
@@ -207,17 +207,18 @@ def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
         yield Finding(text, cures=(cures.of_probe(node.node, ProbeName.WATCHDOG, Layer.HARDWARE),))
     for risk in node.risks:
         yield Finding(risk, wrong=False)
-    yield from _signals(node, dead)
+    yield from _signals(node, dead, in_maintenance)
 
 
-def _signals(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+def _signals(node: NodeStatus, dead: set[str], in_maintenance: set[str]) -> Iterator[Finding]:
     """One fault can give a finding for each of many disks or mounts. Those are counted."""
     alike: Counter[tuple[Layer, bool]] = Counter()
+    worked_on = tuple(resource_entity(group, "") for group in in_maintenance)
     for signal in sorted(node.signals, key=lambda one: one.state is not Health.FAILED):
         if signal.probe == ProbeName.PULSE and signal.node in dead:
             continue  # that another node is silent is said once, with the time until now
         effect = effect_of(signal.probe, signal.layer)
-        wrong = signal.state in effect.fails_status
+        wrong = signal.state in effect.fails_status and not signal.entity.startswith(worked_on)
         if effect.explanatory:
             alike[signal.layer, wrong] += 1
             if alike[signal.layer, wrong] > MOST_ALIKE:
