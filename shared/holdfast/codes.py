@@ -47,6 +47,8 @@ class Code(StrEnum):
     # A leader's refusal of a planned move. REHEARSAL_FAILED below is one, too.
     DATA_STAYS = "data_stays"
     IDS_DIFFER = "ids_differ"
+    JOB_STAYS = "job_stays"
+    LEFT_DOWN = "left_down"
     MOVED_MEANWHILE = "moved_meanwhile"
 
     # What a voter tells with its votes.

@@ -174,7 +174,9 @@ def test_a_stop_of_orders_holds(week):
     assert week.actions("orders") == actions
 
     week.alpha.run("systemctl stop orders")
-    week.site.holdfast("switchover orders")
+    week.site.until("the stop", lambda: "stays stopped" in str(week.status()))
+    assert "systemctl start orders" in week.types(week.alpha, "holdfast switchover orders", 1)
+    week.site.holdfast("switchover orders --force")
     week.answers(f"http://{week.addresses['orders']}:8100/by", "beta")
     week.site.holdfast("switchover orders")
 

@@ -5,6 +5,7 @@ import pytest
 from holdfast.client.findings import degradations
 from holdfast.codes import Code
 from holdfast.console.deploy.preflight import Restart, obstacles
+from holdfast.events.fields import Layer, resource_entity
 from holdfast.events.ownership import DecisionMade
 from holdfast.failover_decider.core.messages import GroupAsked
 from holdfast.failover_decider.status.reply import status
@@ -41,6 +42,23 @@ def confuse_ids(world: World, group: str = "g0", node: str = "beta") -> None:
     world.run(1.0)
 
 
+def stop_by_hand(world: World, group: str = "g0") -> None:
+    entity = resource_entity(group, "p")
+    world.finds("alpha", "left-down", "degraded", entity=entity, layer=Layer.APPLICATION)
+    world.run(1.0)
+
+
+def add_job(world: World, group: str = "g0") -> None:
+    reports = world.hosts["alpha"].groups
+    reports[group] = replace(reports[group], jobs="on alpha, /etc/cron.d/mirror uses /srv")
+    world.run(1.0)
+
+
+def stop(world: World) -> None:
+    world.ask("stop")
+    world.run(2.0)
+
+
 def switch_over(world: World, **how) -> Begun | Refused:
     request = GroupRequest(action="switchover", group="g0", operator="ann", **how)
     return world._asked(GroupAsked(1, request))
@@ -50,13 +68,13 @@ def now(world: World) -> StatusReply:
     return status(world.deciders[world.leader()], world.now)
 
 
+AGAINST_STARTS = [
+    (keep_data, Code.DATA_STAYS),
+    (fail_rehearsal, Code.REHEARSAL_FAILED),
+    (confuse_ids, Code.IDS_DIFFER),
+]
 EACH_FINDING = pytest.mark.parametrize(
-    ("harm", "code"),
-    [
-        (keep_data, Code.DATA_STAYS),
-        (fail_rehearsal, Code.REHEARSAL_FAILED),
-        (confuse_ids, Code.IDS_DIFFER),
-    ],
+    ("harm", "code"), [*AGAINST_STARTS, (stop_by_hand, Code.LEFT_DOWN), (add_job, Code.JOB_STAYS)]
 )
 
 
@@ -146,6 +164,56 @@ def test_a_stopped_group_starts_where_its_data_is():
     world.ask("stop")
     world.run(2.0)
     assert world.ask("start").target == "beta"
+
+
+def test_a_group_that_is_enabled_again_starts_where_its_data_is():
+    world = started()
+    world.ask("switchover", "beta")
+    world.run(2.0)
+    world.hosts["beta"].local_data["g0"] = {"p": "/srv/uploads"}
+    for enabled, owner in ((False, None), (True, "beta")):
+        world.configure(cluster(policies={"g0": {"enabled": enabled}}))
+        world.run(20.0)
+        assert world.record().owner == owner
+
+
+@pytest.mark.parametrize(("harm", "code"), AGAINST_STARTS)
+def test_a_stop_and_a_start_elsewhere_is_refused_like_a_switchover(harm, code):
+    world = started()
+    stop(world)
+    harm(world)
+    refused = world.ask("start", "beta")
+    assert refused.code == code
+    assert "`holdfast start g0 --on beta --force`" in refused.reason
+    assert now(world).groups[0].stopped_by_operator
+
+    forced = GroupRequest(action="start", group="g0", target="beta", operator="ann", anyway=True)
+    assert isinstance(world._asked(GroupAsked(1, forced)), Begun)
+    world.run(2.0)
+    assert (world.record().owner, world.emitted(DecisionMade)[-1].despite) == ("beta", [code])
+
+
+def test_a_stopped_group_leaves_its_data_only_if_that_node_is_down():
+    world = started()
+    keep_data(world)
+    stop(world)
+    world.maintain("node", "alpha", drain=True)
+    world.run(1.0)
+    assert world.ask("start").code == Code.DATA_STAYS
+    world.kill("alpha")
+    world.run(10.0)
+    assert world.ask("start").target == "beta"
+
+
+@pytest.mark.parametrize("probe", ["server-errors-1", "http-1", "left-down"])
+def test_a_fault_of_a_resource_is_only_a_note_while_its_group_is_in_maintenance(probe):
+    world = started(groups=2)
+    entity = resource_entity("g0", "p")
+    world.finds("alpha", probe, "degraded", entity=entity, layer=Layer.APPLICATION)
+    for group, problems in (("g1", 1), ("g0", 0)):
+        world.maintain("group", group)
+        world.run(1.0)
+        assert len(list(degradations(now(world)))) == problems
 
 
 def test_a_request_for_what_a_person_saw_is_refused_after_a_move_there_and_back():

@@ -34,10 +34,10 @@ async def drain(
     """Switch a host's groups over to other nodes, and keep the host empty.
 
     The groups move one after the other. As with `switchover`, both nodes are checked before
-    anything is stopped. If a group would leave data behind, or could only go where its last
-    rehearsal failed, the whole drain is refused. A group that cannot move for another reason is
-    listed, keeps running and stays protected. `holdfast node ready` ends the drain. If the command
-    is interrupted, run it again.
+    anything is stopped. If a group would move into a known failure, as when data would stay behind,
+    the whole drain is refused. A group that cannot move for another reason is listed, keeps running
+    and stays protected. `holdfast node ready` ends the drain. If the command is interrupted, run it
+    again.
 
     The command exits with 0 if the host is empty, and 1 if the drain is refused, or a group remains
     there or is now down.
@@ -60,8 +60,7 @@ async def drain(
     offline
         Shut guests down and boot them on the other node, even those that could migrate live.
     force
-        Move the groups even if data stays behind, or a target's last rehearsal failed. The event
-        log records that.
+        Move the groups even into a known failure. The event log records that.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
         group, why), killed (stops that had to kill), migrated (by group, the pause) and problem

@@ -40,9 +40,10 @@ async def switchover(
 ) -> int:
     """Stop a group cleanly and start it on another node. If that fails, the group moves back.
 
-    Both nodes are checked before anything is stopped. The move is refused if data would stay
-    behind, or if the target's last rehearsal failed. A guest with `live_migration` migrates while
-    it runs; if it cannot migrate, it stays on its host.
+    Both nodes are checked before anything is stopped. A move into a known failure is refused, as
+    when data would stay behind, a unit was stopped with systemctl, or the target's last rehearsal
+    failed. A guest with `live_migration` migrates while it runs; if it cannot migrate, it stays on
+    its host.
 
     The command exits with 0 if the group runs on the requested node, even if it already did. With
     --at or --cancel, 0 means that the request is stored. The command exits with 1 if the move is
@@ -62,8 +63,7 @@ async def switchover(
     offline
         Shut the guest down and boot it on the other node, instead of migrating it live.
     force
-        Move the group even if data stays behind, or the target's last rehearsal failed. The event
-        log records that.
+        Move the group even into a known failure. The event log records that.
     reason
         Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
@@ -158,12 +158,16 @@ async def start(
     *,
     on: str | None = None,
     accept_loss: bool = False,
+    force: bool = False,
     reason: Reason = "",
     timeout: Timeout = 120.0,
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Start a group that is held, has failed, or was stopped by an operator.
+
+    Starting a stopped group on another node is a move, and is refused like a switchover if data
+    would stay behind, or if that node's last rehearsal failed.
 
     The command exits with 0 if the group runs, even if it already did, and 1 if the start is
     refused, fails or does not finish in time.
@@ -176,7 +180,9 @@ async def start(
         The node to start the group on. The default is the best node.
     accept_loss
         With `--on`, start the group even if that node's copies lack acknowledged writes. The loss
-        is shown and recorded.
+        is shown and recorded. This implies `--force`.
+    force
+        Start the group even into a known failure. The event log records that.
     reason
         Why you do this. `status`, `why` and `events --group` show it from the event log.
     timeout
@@ -184,7 +190,9 @@ async def start(
     json
         Print the outcome as JSON: done, changed, incident, phase, owner and reason.
     """
-    request = groups.order("start", group, on, reason)
+    # No refusal may follow once a loss has been accepted.
+    anyway = force or accept_loss or msgspec.UNSET
+    request = replace(groups.order("start", group, on, reason), anyway=anyway)
     async with connected(which) as bus:
         status = await read_status(bus, brief=True)
         if accepts := accept_loss and not (on and groups.as_requested(status, request)):

@@ -74,7 +74,7 @@ class Moving:
     """Act as --move-if-needed, and also empty each host that is restarted over ssh, as in an
     upgrade."""
     move_anyway: bool = False
-    """Act as --move-if-needed, even if data stays behind or a target's last rehearsal failed."""
+    """Act as --move-if-needed, even into a known failure, such as data that stays behind."""
 
     @property
     def may_move(self) -> bool:

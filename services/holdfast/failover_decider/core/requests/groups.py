@@ -114,8 +114,9 @@ def judge(
             state, view, now, not_on, request.target, offline=offline
         )
     else:
-        wanted = request.target or _home_with_data(state, view)
-        choice, found = choose(state, view.group, now, not_on, wanted), []
+        wanted = request.target or blockers.home_with_data(state, view)
+        choice = choose(state, view.group, now, not_on, wanted)
+        found = blockers.of_start(state, view, choice.target, now) if choice.target else []
     if choice.target is None or (request.target and choice.target != request.target):
         reason = f"no node may run it: {choice.reasons(request.target)}"
         return Refusal(rule, reason, root)
@@ -127,13 +128,6 @@ def judge(
         return refusal
     accepted = _accepted(state, view.group, choice.target) if orderly else None
     return replace(decision, by_operator=True, wish=request.reason, precaution=accepted)
-
-
-def _home_with_data(state: State, view: GroupView) -> str | None:
-    """Return the node on which a stopped group ran last, if data of the group has stayed there."""
-    home = state.nodes.get(view.record.home or "")
-    report = home.report(view.group) if home and view.record.ordered_down else None
-    return view.record.home if state.rules_of_2_0 and report and report.local_data else None
 
 
 def _accepted(state: State, group: str, target: str) -> Precaution | None:

@@ -1,82 +1,66 @@
 """The findings for which a planned move is refused before anything is stopped.
 
-A move is planned if the group serves and could stay where it is. Failovers, shutdowns and moves
-off a failing host do not ask here. A further finding is one row of `FINDINGS`.
+A move is planned if the group serves and could stay where it is. So is the start of a stopped group
+away from a node that is still there. Failovers, shutdowns and moves off a failing host do not ask
+here.
 """
 
-from collections.abc import Callable, Iterator
-from enum import Enum
+from collections.abc import Iterator
 
 import msgspec
 from msgspec import UNSET
 
 from holdfast.codes import Code
 from holdfast.events.ownership import MoveKind
-from holdfast.failover_decider.core.placement.placement import Choice, choose
+from holdfast.failover_decider.core.placement import layers
+from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
 from holdfast.failover_decider.core.placement.redundancy import placed_on
 from holdfast.failover_decider.core.rules import live, volumes
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.ownership import Phase
+from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
-from holdfast.wire import GroupReport
-
-
-class Move(msgspec.Struct, frozen=True, kw_only=True):
-    """A move that is being considered."""
-
-    group: str
-    source: str
-    target: str
-    live: bool
-
-
-class End(Enum):
-    """The end of a move whose report has the finding."""
-
-    OWNER = "owner"
-    TARGET = "target"
-
-
-class Finding(msgspec.Struct, frozen=True):
-    """`describe` returns a sentence that ends with the remedy, or "" if nothing is found."""
-
-    code: Code
-    end: End
-    describe: Callable[[GroupReport, Move], str]
 
 
 class Blocker(msgspec.Struct, frozen=True):
-    """A finding that speaks against one move."""
+    """A finding that speaks against one move. Its text ends with the remedy."""
 
     code: Code
     text: str
 
 
-def _data_stays(report: GroupReport, move: Move) -> str:
-    for resource, data in report.local_data.items():
+def _against_leaving(
+    state: State, group: str, source: NodeView, *, migrates: bool = False
+) -> Iterator[Blocker]:
+    """Yield what speaks against moving the group off a node, wherever it goes."""
+    report = source.report(group)
+    for resource, data in report.local_data.items() if report else ():
         # A live migration carries the guest's firmware state along.
-        if not (move.live and Code.GUEST_STATE_STAYS.applies(UNSET, data)):
-            return stays_behind(move.group, resource, data)
-    return ""
+        if not (migrates and Code.GUEST_STATE_STAYS.applies(UNSET, data)):
+            yield Blocker(Code.DATA_STAYS, stays_behind(group, resource, data))
+            break
+    for signal in layers.signals_for(state, source, group):
+        if signal.probe == ProbeName.LEFT_DOWN:
+            text = f"a move would start a service that is down on {source.node}: {signal.reason}"
+            yield Blocker(Code.LEFT_DOWN, text)
+            break
 
 
-def _rehearsal_failed(report: GroupReport, move: Move) -> str:
-    if not report.rehearsal or report.rehearsal.outcome != "failed":
-        return ""
-    return (
-        f"the last rehearsal of {move.group} on {move.target} failed: {report.rehearsal.reason}; "
-        f"correct that, and repeat `holdfast rehearse {move.group} --on {move.target}`"
-    )
-
-
-FINDINGS = (
-    Finding(Code.DATA_STAYS, End.OWNER, _data_stays),
-    Finding(Code.REHEARSAL_FAILED, End.TARGET, _rehearsal_failed),
-    Finding(Code.IDS_DIFFER, End.TARGET, lambda report, _: report.id_conflict or ""),
-)
+def _against_arriving(group: str, target: NodeView) -> Iterator[Blocker]:
+    """Yield what speaks against moving the group to a node."""
+    if (report := target.report(group)) is None:
+        return
+    if report.rehearsal and report.rehearsal.outcome == "failed":
+        text = (
+            f"the last rehearsal of {group} on {target.node} failed: {report.rehearsal.reason}; "
+            f"correct that, and repeat `holdfast rehearse {group} --on {target.node}`"
+        )
+        yield Blocker(Code.REHEARSAL_FAILED, text)
+    if report.id_conflict:
+        yield Blocker(Code.IDS_DIFFER, report.id_conflict)
 
 
 def find(state: State, view: GroupView, target: str, *, offline: bool = False) -> list[Blocker]:
@@ -95,12 +79,34 @@ def _of_group(state: State, view: GroupView, target: str, *, offline: bool) -> I
     source = view.record.owner
     if not state.rules_of_2_0 or source is None or source == target or not _serves(state, view):
         return
-    migrates = live.is_live(state, view.group) and not offline
-    move = Move(group=view.group, source=source, target=target, live=migrates)
-    for finding in FINDINGS:
-        report = state.nodes[source if finding.end is End.OWNER else target].report(view.group)
-        if report is not None and (text := finding.describe(report, move)):
-            yield Blocker(finding.code, text)
+    owner, migrates = state.nodes[source], live.is_live(state, view.group) and not offline
+    yield from _against_leaving(state, view.group, owner, migrates=migrates)
+    if (report := owner.report(view.group)) and report.jobs:
+        text = f"a move would leave a job without the data of {view.group}: {report.jobs}"
+        yield Blocker(Code.JOB_STAYS, text)
+    yield from _against_arriving(view.group, state.nodes[target])
+
+
+def of_start(state: State, view: GroupView, target: str, now: float) -> list[Blocker]:
+    """Return what speaks against starting a stopped group on another node than its last one."""
+    home = _home_of_stopped(state, view)
+    if home is None or home.node == target or not alive(state, home, now):
+        return []
+    arriving = _against_arriving(view.group, state.nodes[target])
+    return [*_against_leaving(state, view.group, home), *arriving]
+
+
+def home_with_data(state: State, view: GroupView) -> str | None:
+    """Return the node on which a stopped group ran last, if data of the group has stayed there."""
+    home = _home_of_stopped(state, view)
+    report = home.report(view.group) if home else None
+    return view.record.home if report and report.local_data else None
+
+
+def _home_of_stopped(state: State, view: GroupView) -> NodeView | None:
+    """Return the last node of a group that was stopped on purpose, if it may return there."""
+    home, stopped = view.record.home or "", state.rules_of_2_0 and view.record.ordered_down
+    return state.nodes[home] if stopped and home in state.cluster.groups[view.group].nodes else None
 
 
 def _serves(state: State, view: GroupView) -> bool:
@@ -167,8 +173,10 @@ def refuse(
     *,
     offline: bool = False,
 ) -> Refusal:
-    """Return the refusal of the move that `choose_target` has found blockers for."""
+    """Return the refusal of a move or a start that has blockers."""
     command = f"holdfast switchover {view.group} --to {choice.target}" + " --offline" * offline
+    if rule is Rule.OPERATOR_START:
+        command = f"holdfast start {view.group} --on {choice.target}"
     return Refusal(rule, explain(found, command), after, code=found[0].code.value)
 
 

@@ -12,7 +12,7 @@ from holdfast.failover_decider.core.nodes import proofs
 from holdfast.failover_decider.core.placement import constraints, copies
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.placement.redundancy import homeless, placed_on
-from holdfast.failover_decider.core.rules import planned, reports, retry
+from holdfast.failover_decider.core.rules import blockers, planned, reports, retry
 from holdfast.failover_decider.core.rules.verdicts import Refusal, Verdict, chosen, nowhere
 from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import Phase
@@ -104,7 +104,7 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
     running = reports.runs_somewhere(state, view, now)
     if running:
         return runs_elsewhere(running, state.election) if overdue and state.election else None
-    choice = choose(state, view.group, now, tried)
+    choice = choose(state, view.group, now, tried, blockers.home_with_data(state, view))
     if choice.target is None:
         if tried:
             return retry.tried_again(state, view, now, view.changed, Phase.STARTING)
