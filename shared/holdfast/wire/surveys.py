@@ -40,6 +40,7 @@ class JobSearch(msgspec.Struct, frozen=True, kw_only=True):
 
     units: Annotated[list[str], Meta(max_length=MOST)]
     folders: Annotated[list[str], Meta(max_length=MOST)]
+    containers: Annotated[list[str], Meta(max_length=MOST)] = []
     leave: Annotated[list[str], Meta(max_length=MOST)] | None
     """The files of the jobs that are accepted. None: the group cannot store any."""
 

@@ -19,6 +19,7 @@ SCHEDULE = st.sampled_from([["@daily"], ["@reboot"]]) | st.tuples(
 )
 TEXT = st.text(st.characters(exclude_characters="\n"))
 JOB = st.tuples(SCHEDULE, BLANKS, st.sampled_from(["root", "www-data"]), TEXT.map("x{}".format))
+KEYWORDS = [f"{word} " for word in ("cd", "rsync", "sh", "then", "else", "fi", "for A in", "exit")]
 NO_JOB = st.just("") | TEXT.map("# {}".format) | TEXT.map("MAILTO = {}".format)
 
 
@@ -59,6 +60,9 @@ FILES = {
     "opt/parts/one": f"#!/bin/sh\n{MIRROR}",
     "opt/export.py": f"shutil.copytree('{DATA}', '/b')",
     "etc/default/shop": f"BASE=/var/lib\nDATA={DATA}\nPORT=80",
+    "etc/folders": "/etc\n/var/lib\n",
+    "etc/excluded": "# data\n- /lib/shop/\npostgresql\n",
+    "opt/jobs/of": '#!/bin/sh\nsqlite3 "/var/lib/$1/db" .dump',
     "etc/rsnapshot.conf": "# backup /etc/\nbackup\t/var/lib/\tlocalhost/",
 }
 HARMFUL = [
@@ -82,6 +86,15 @@ HARMFUL = [
     f"{ACTIVE}; {MIRROR}",
     f"{ACTIVE} && true; {MIRROR}",
     f"systemctl is-active other && {MIRROR}",
+    f"{ACTIVE} || {MIRROR}",
+    "test -x /opt/jobs/mirror && /opt/jobs/mirror /var/lib",
+    "/opt/jobs/of wiki; /opt/jobs/of shop",
+    "cp -a /var/lib /b",
+    "tar czf /b/x.tgz /var/lib/{wiki,shop}",
+    "tar czf /b/x.tgz $(cat /etc/folders)",
+    "rsync -a --delete --exclude={/tmp/*,/shop/*,/main/*} /var /b",
+    "docker exec shop-db-1 mongodump --archive >/b/all",
+    "docker run --rm --volumes-from shop saver",
 ]
 HARMLESS = [
     "true",
@@ -99,6 +112,53 @@ HARMLESS = [
     f"{ACTIVE} && {MIRROR}",
     f"{ACTIVE}.service || exit 0; true; {MIRROR}",
     f"mountpoint -q {DATA} && (true; {MIRROR})",
+    "rsync -a /etc /b/$(date +\\%F)/ >/dev/null 2>&1",
+    "rsync -a /etc ${UNKNOWN}/ /b",
+    "rsync -a /etc/x /var/lib/ --delete >/b/log 2>&1",
+    "rsync -a --exclude-from=/etc/excluded /var/ /b",
+    "rsync -a --exclude={/var/lib/shop/*,/var/lib/postgresql/*,/data/*} / /b",
+    "tar -c /etc/folders",
+    "docker exec wiki-db-1 mongodump --archive >/b/all",
+    "docker restart shop",
+]
+HARMFUL_SCRIPTS = [
+    f"if {ACTIVE}; then\n systemctl stop shop || exit 1\nfi\n{MIRROR}",
+    f"if ! {ACTIVE}; then\n systemctl start shop || exit 1\nfi\n{MIRROR}",
+    f"if {ACTIVE}\nthen echo hot\nelse {MIRROR}\nfi",
+    f"{ACTIVE} || {{ echo down | mail root; }}\n{MIRROR}",
+    f"{ACTIVE} || (echo down; exit 1)\n{MIRROR}",
+    f"{ACTIVE} && {{\n echo up\n}}\n{MIRROR}",
+    f"is_up() {{\n {ACTIVE} || return 1\n}}\n{MIRROR}",
+    f"set -e\nif {ACTIVE}\nthen\n awk '\n{{ print\n}}'\nfi\n{MIRROR}",
+    f"export SOURCE={DATA}\n/opt/compiled",
+    'cd "$(dirname "$0")" && ./inner.sh',
+    "`dirname $0`/inner.sh",
+    "${0%/*}/inner.sh",
+    'HERE="$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" &>/dev/null && pwd)"\n"$HERE"/inner.sh',
+    'HERE=$(dirname "$(readlink -f "$0")")\n. /etc/default/shop\nsh "${HERE}/inner.sh"',
+    'for app in wiki shop; do\n sqlite3 /var/lib/"$app"/db .dump\ndone',
+    'for app in $(ls /var/lib); do rsync -a --delete "/var/lib/$app/" /b/$app; done',
+    "while read app; do tar czf /b/$app.tgz /var/lib/$app; done </etc/apps",
+    'declare -a ALL=(\n "/etc" # settings\n "/var/lib"\n)\nborg create ::x "${ALL[@]}"',
+    'ALL=(/var/lib)\nALL+=(/etc)\nrestic backup "${ALL[@]}"',
+    'RSYNC=$(which rsync)\nTOP=/var/lib/\n$RSYNC -a --delete "${TOP%/}" /b',
+    "pushd /var/lib\ntar czf /b/x.tgz shop",
+]
+HARMLESS_SCRIPTS = [
+    f'DATA={DATA}\nmountpoint -q "$DATA" || exit 0\n{MIRROR}',
+    f"UNIT=shop\nif systemctl is-active $UNIT; then\n if true; then :; fi\n {MIRROR}\nfi",
+    f'if [ "$(systemctl is-active shop)" != active ]; then\n echo no\n exit\nfi\n{MIRROR}',
+    f"if {ACTIVE}; then echo up; else exit 0; fi\n{MIRROR}",
+    f"{ACTIVE}\nif [ $? -ne 0 ]; then exit 0; fi\n{MIRROR}",
+    f"{ACTIVE} || {{\n logger standby\n exit 0\n}}\n{MIRROR}",
+    f"{ACTIVE} && {{\n true\n {MIRROR}\n}}",
+    f"{ACTIVE} &&\n {MIRROR}",
+    f"{ACTIVE} || die standby\n{MIRROR}",
+    f"systemctl is-active shop | grep -qx active || exit\n{MIRROR}",
+    f"main() {{\n {ACTIVE} || return\n {MIRROR}\n}}\nmain",
+    f"set -o errexit\n{ACTIVE}\n{MIRROR}",
+    'for app in wiki blog; do rsync -a /var/lib/"$app"/ /b/$app/; done',
+    "for name in $(ls /var/lib); do du -s /var/lib/$name; done",
 ]
 
 
@@ -126,6 +186,40 @@ def test_only_jobs_that_would_use_the_data_on_a_standby_are_found(host, tmp_path
     found = host({**FILES, "etc/cron.d/all": f"{table}SOURCE={DATA}"})
     assert [one.job.script for one in found] == HARMFUL
     assert not any("hunter2" in one.advice("shop.service") for one in found)
+
+
+def test_scripts_are_followed_through_their_conditions_and_variables(host):
+    texts = enumerate([*HARMFUL_SCRIPTS, *HARMLESS_SCRIPTS])
+    scripts = {f"/opt/jobs/{number}": text for number, text in texts}
+    files = {path[1:]: f"#!/bin/bash\n{text}\n" for path, text in scripts.items()}
+    table = "".join(f"@daily root {path}\n" for path in scripts)
+    found = host({**FILES, **files, "etc/cron.d/all": table})
+    assert [scripts[one.job.script] for one in found] == HARMFUL_SCRIPTS
+
+
+def test_a_containers_volume_is_known_by_its_name():
+    service = Service(units=[], folders=["/var/lib/docker/volumes/shop_db/_data"])
+    shell = Shell(service=service, avoided=[], directory="/root", variables={})
+    assert not list(shell.uses("docker run -v wiki_db:/in saver", ""))
+    assert list(shell.uses("docker run -v shop_db:/in:ro saver", ""))
+
+
+@pytest.mark.parametrize("may_fail", [False, True])
+def test_a_timers_first_command_guards_it_unless_it_may_fail(may_fail):
+    service = {
+        "Id": "b.service",
+        "FragmentPath": "/b.service",
+        "ExecStartPre": [("", ACTIVE.split(), may_fail)],
+        "ExecStart": [("", MIRROR.split(), False)],
+    }
+    job = schedules.timer_job({"Id": "b.timer", "FragmentPath": "/b.timer"}, service)
+    shell = Shell(service=SHOP, avoided=[], directory="/", variables={})
+    assert any(shell.uses(job.script, job.source)) == may_fail
+
+
+def test_only_debian_ignores_a_renamed_job(host):
+    assert host({"etc/cron.d/shop.disabled": f"@daily root {MIRROR}"})
+    assert not host({"etc/debian_version": "12"})
 
 
 def test_every_place_of_a_job_is_read(host, monkeypatch):
@@ -169,7 +263,7 @@ def test_a_packages_housekeeping_counts_only_once_it_is_edited(host):
 
 @seed(1)
 @settings(deadline=None)
-@given(st.lists(st.sampled_from([*"$/.;|&'\"({}=*[~\n\0 ", "cd ", "rsync ", "A", "sh "]) | TEXT))
+@given(st.lists(st.sampled_from([*"$/.;|&'\"({},=*[~`>\n\0 ", *KEYWORDS]) | TEXT))
 def test_any_text_can_be_read(pieces):
     shell = Shell(service=SHOP, avoided=[], directory="/nowhere", variables={})
     assert all(use.folder in SHOP.folders for use in shell.uses("".join(pieces), ""))

@@ -26,7 +26,7 @@ async def joined(
     if not isinstance(found.service, SystemdResource) or found.contained:
         return found
     own, timers = preflight.group_with(cluster, found.service), []
-    service = Service(units=_units(found), folders=[*found.written, *found.idle])
+    service = _service(found, [*found.written, *found.idle])
     try:
         for name in await jobs.timers_of(service, accounting.owners(found, [], []).users, leave):
             timer = await find_unit(name)
@@ -55,29 +55,31 @@ async def refusals(
     """
     if len(nodes) < 2 or not folders:
         return []
-    units, may_stay = _units(found, members), leave is not None
+    service, may_stay = _service(found, folders, members), leave is not None
     try:
-        here = await jobs.stranded(Service(units=units, folders=folders), leave or ())
+        here = await jobs.stranded(service, leave or ())
     except (ActionFailed, OSError) as error:
         problem = f"its timers and cron jobs cannot be read: {error}"
         raise HoldfastError(problem, place=found.title, cure="correct that first") from error
     search = JobSearch(
-        units=units[:MOST],
+        units=list(service.units)[:MOST],
+        containers=list(service.containers)[:MOST],
         folders=list(folders)[:MOST],
         leave=None if leave is None else list(leave)[:MOST],
     )
     answers = await ask(bus, Proposal(service=found.service, jobs=search), list(nodes[1:]))
     places = defaultdict[str, list[str]](list)
     for one in here:
-        places[one.advice(next(iter(units), ""), may_stay=may_stay)].append(nodes[0])
+        places[one.advice(next(iter(service.units), ""), may_stay=may_stay)].append(nodes[0])
     for node, answer in answers.items():
         for sentence in answer.jobs:
             places[sentence].append(node)
     return [f"{', '.join(where)}: {sentence}" for sentence, where in places.items()]
 
 
-def _units(found: Found, members: Sequence[ResourceSection] = ()) -> list[str]:
-    """Return the units that follow the group, the service's own first."""
-    sections = [found.service, *(one.service for one in found.companions), *members]
-    units = (one for one in sections if isinstance(one, SystemdResource))
-    return list(dict.fromkeys(name for one in units for name in (one.name, *(one.triggers or ()))))
+def _service(
+    found: Found, folders: Sequence[str], members: Sequence[ResourceSection] = ()
+) -> Service:
+    """Return all that follows the group, the service's own unit first."""
+    companions = (one.service for one in found.companions)
+    return jobs.service_of([found.service, *companions, *members], folders)

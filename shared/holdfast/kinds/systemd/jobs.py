@@ -7,10 +7,13 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.section import ResourceSection
 from holdfast.kinds.systemd import packages, schedules
 from holdfast.kinds.systemd.manager import booted
 from holdfast.kinds.systemd.schedules import Job
 from holdfast.kinds.systemd.scripts import Service, Shell, Use
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import image, mounts
 from holdfast.local.file_trees import is_below
 
@@ -45,6 +48,15 @@ class Stranded(NamedTuple):
             remedy = f"begin its command with `{guard} || exit 0;`"
         accept = f"; if it does no harm there, {give('--leave', job.file)}" if may_stay else ""
         return f"{job.title} uses {folder}, which has no data on a standby: {remedy}{accept}"
+
+
+def service_of(sections: Sequence[ResourceSection], folders: Sequence[str]) -> Service:
+    """Return the service that these resources make up. Its units keep their order. Pure."""
+    units = (one for one in sections if isinstance(one, SystemdResource))
+    names = dict.fromkeys(name for one in units for name in (one.name, *(one.triggers or ())))
+    containers = (one for one in sections if isinstance(one, ContainerResource))
+    named = [name for one in containers if (name := one.name or one.project_name)]
+    return Service(units=[*names], folders=folders, containers=named)
 
 
 async def stranded(service: Service, leave: Sequence[str]) -> list[Stranded]:
@@ -101,7 +113,7 @@ def _asks(job: Job, service: Service) -> bool:
 
 
 def _uses(job: Job, service: Service, avoided: Sequence[str]) -> set[Use]:
-    variables = {"HOME": schedules.home_of(job.user), **job.variables}
+    variables = {"HOME": schedules.home_of(job.user), "USER": job.user, **job.variables}
     shell = Shell(
         service=service, avoided=avoided, directory=variables["HOME"], variables=variables
     )

@@ -12,13 +12,16 @@ from typing import Any
 from holdfast.kinds.systemd import crontabs
 from holdfast.kinds.systemd.manager import manager
 from holdfast.kinds.systemd.scripts import text_of
+from holdfast.local import file_trees, mounts
 
 _TABLES = ("etc/crontab", "etc/anacrontab")
 _PERIODS = [f"etc/cron.{one}" for one in ("hourly", "daily", "weekly", "monthly", "yearly")]
 _SPOOLS = ("var/spool/cron/crontabs", "var/spool/cron/tabs", "var/spool/cron")
 _TIMERS = ("etc/systemd/system", "etc/systemd/system/timers.target.wants")
 _IGNORED = re.compile(r"\..*|.*(~|\.(dpkg|ucf)-\w+|\.rpm\w+)")
-_RUNS = ("ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop", "ExecStopPost")
+_SWITCHED_OFF = re.compile(r".*\.(disabled?|off|bak|old|orig)")
+"""Debian's cron ignores these in /etc, but that of RHEL runs them."""
+_RUNS = ("ExecStart", "ExecStartPost", "ExecStop", "ExecStopPost")
 _DEPENDENCIES = ("Wants", "Requires", "BindsTo", "PartOf")
 
 
@@ -67,6 +70,10 @@ def timer_job(timer: Mapping[str, Any], service: Mapping[str, Any]) -> Job:
         *(f". {file}" for file, _ in service.get("EnvironmentFiles", ())),
         *(f"/var/lib/{folder}" for folder in service.get("StateDirectory", ())),
         f"cd {service.get('WorkingDirectory', '').lstrip('!-') or '/'}",
+        *(
+            " ".join(command) + ("" if may_fail else " || exit")
+            for _, command, may_fail, *_ in service.get("ExecStartPre", ())
+        ),
         *(" ".join(command[1]) for key in _RUNS for command in service.get(key, ())),
     ]
     related = [unit for key in _DEPENDENCIES for unit in service.get(key, ())]
@@ -84,8 +91,13 @@ def timer_job(timer: Mapping[str, Any], service: Mapping[str, Any]) -> Job:
 
 def in_files(root: Path) -> Iterator[Job]:
     """Yield the jobs of cron and anacron, and the timers of users who need not be logged in."""
+    servers = mounts.with_shared_storage(())
+
+    def is_local(path: str) -> bool:  # a file server may hang
+        return not file_trees.is_below(file_trees.follow(path, servers).target, servers)
+
     tables: list[tuple[Path, str | None]] = [(root / table, None) for table in _TABLES]
-    tables += [(file, None) for file in _listed(root / "etc/cron.d")]
+    tables += [(file, None) for file in _in_use(root, "etc/cron.d")]
     tables += [(file, file.name) for spool in _SPOOLS for file in _listed(root / spool)]
     for file, owner in tables:
         name, text = f"/{file.relative_to(root)}", text_of(str(file))
@@ -99,14 +111,20 @@ def in_files(root: Path) -> Iterator[Job]:
                 source=name,
                 variables=variables,
             )
-    for file in (one for period in _PERIODS for one in _listed(root / period)):
-        if os.access(file, os.X_OK):
-            name, text = f"/{file.relative_to(root)}", text_of(str(file))
+    for file in (one for period in _PERIODS for one in _in_use(root, period)):
+        if is_local(name := f"/{file.relative_to(root)}") and os.access(file, os.X_OK):
+            text = text_of(str(file))
             yield Job(
                 title=f"the cron job {name}", file=name, user="root", script=text, source=name
             )
     for user in _listed(root / "var/lib/systemd/linger"):
-        yield from _timers_of(user.name, root)
+        yield from _timers_of(user.name, root) if is_local(home_of(user.name)) else ()
+
+
+def _in_use(root: Path, folder: str) -> list[Path]:
+    is_debian = os.path.exists(root / "etc/debian_version")
+    files = _listed(root / folder)
+    return [file for file in files if not (is_debian and _SWITCHED_OFF.fullmatch(file.name))]
 
 
 def _timers_of(user: str, root: Path) -> Iterator[Job]:

@@ -20,7 +20,7 @@ from holdfast.wire.surveys import MOST_JOBS, JobSearch
 
 LONGEST = 480
 """Characters: the pulse of 64 groups must fit one message."""
-SEARCH_EVERY, SEARCH_WITHIN = 900.0, 10.0
+SEARCH_EVERY, RETRY_AFTER, SEARCH_WITHIN = 900.0, 50.0, 10.0
 """Seconds. A change of the schedules, or a job that was found, makes each poll search."""
 
 
@@ -47,24 +47,19 @@ class Jobs:
             async with asyncio.timeout(SEARCH_WITHIN):
                 root = Path(image.host_root() or "/")
                 times = await asyncio.to_thread(schedules.change_times, root)
-                if (
-                    now
-                    or self.found
-                    or times != self._change_times
-                    or clock.monotonic() >= self._due
-                ):
-                    self._due, self._change_times = clock.monotonic() + SEARCH_EVERY, times
+                is_due = times != self._change_times or clock.monotonic() >= self._due
+                if now or self.found or is_due:
+                    self._due, self._change_times = clock.monotonic() + RETRY_AFTER, times
                     before, self.found = self.found, await self._search()
+                    self._due = clock.monotonic() + SEARCH_EVERY
                     if self.found != before:
                         self._changed()
 
     async def _search(self) -> str:
-        from holdfast.kinds.systemd import jobs, scripts
+        from holdfast.kinds.systemd import jobs
 
         sections = [self._plan.resources[name] for name in self._plan.startable]
-        units = [one for one in sections if isinstance(one, SystemdResource)]
-        names = [name for one in units for name in (one.name, *(one.triggers or ()))]
-        service = scripts.Service(units=names, folders=self._folders)
+        service = jobs.service_of(sections, self._folders)
         if not (found := await jobs.stranded(service, reader.own_paths(self._plan))):
             return ""
         services = [one for one in sections if isinstance(one, SystemdResource | ContainerResource)]
@@ -84,7 +79,9 @@ async def survey(search: JobSearch) -> list[str]:
     await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.jobs")
     from holdfast.kinds.systemd import jobs, scripts
 
-    service = scripts.Service(units=search.units, folders=search.folders)
+    service = scripts.Service(
+        units=search.units, folders=search.folders, containers=search.containers
+    )
     found = await jobs.stranded(service, search.leave or ())
     unit, may_stay = next(iter(search.units), ""), search.leave is not None
     return [reading.printable(one.advice(unit, may_stay=may_stay)) for one in found[:MOST_JOBS]]
