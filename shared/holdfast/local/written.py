@@ -22,7 +22,9 @@ LOGS = "/var/log"
 CACHES = ("/tmp", "/var/tmp", "/var/cache")  # noqa: S108
 SEARCH_WITHIN = 600.0
 MOST_FOUND = 100_000
-_SOFTWARE = ("/boot", "/etc", "/usr/bin", "/usr/include", "/usr/lib", "/usr/share", "/usr/src")
+_SOFTWARE = ("/boot", "/etc", "/usr/bin", "/usr/include", "/usr/lib", "/usr/src")
+SHARE = "/usr/share"
+"""Mostly software, and large. But web servers have their sites there, with the uploads."""
 _NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE, "/var/spool/cron"))
 _OF_HOLDFAST = re.compile(r"/(var/lib|opt)/holdfast(-\w+)?|.*\.(before-holdfast|holdfast-[\w-]+)")
 DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
@@ -224,13 +226,16 @@ def search(
     The search covers what has changed after the time `since` in the folders `only`, without the
     files and folders `skip`. It takes `within` seconds at most.
     """
-    found, skip = dict[tuple[str, Nature], Written](), frozenset(skip)
+    found, skip = dict[tuple[str, Nature], Written](), {*skip}
+    if since > -math.inf:  # this search is frequent, and must be short
+        skip.add(SHARE)
     deadline = clock.monotonic() + within
 
     def enter(path: str, about: os.stat_result) -> bool:
         # This leaves out the containers' files, whose ids belong to other users.
         others = stat.S_IXOTH | (stat.S_IXGRP if about.st_gid else 0)
         allowed = uids is None or about.st_uid in uids or bool(about.st_mode & others)
+        allowed = allowed or (bool(about.st_mode & stat.S_IXGRP) and _has_acl(path))
         wanted = _within(path, only) or any(mounts.within(one, path) for one in only)
         return allowed and wanted and path not in skip
 
@@ -244,6 +249,12 @@ def search(
                 nature = nature_of_file(path, path)
                 found.setdefault((place, nature), Written(path, nature, path))
     return Scan(list(found.values()))
+
+
+def _has_acl(path: str) -> bool:
+    with contextlib.suppress(OSError):
+        return "system.posix_acl_access" in os.listxattr(path, follow_symlinks=False)
+    return False
 
 
 def walk(

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from holdfast.local import written
+from holdfast.local import rights, written
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 PIPES = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
@@ -115,6 +115,20 @@ def test_a_file_behind_a_bind_mount_has_its_path_on_the_host():
         found = written.of_processes([service.pid])
         assert found == [written.Written(f"{folder}/db", "data", "/mnt/data/db")]
         assert written.working_folder(service.pid) == ("/mnt/data", folder)
+
+
+@needs_root
+def test_old_files_are_found_behind_an_acl_and_among_shared_software(disk, monkeypatch):
+    monkeypatch.setattr(written, "SHARE", f"{disk}/share")
+    assert written.is_searched("/usr/share/nginx/html/uploads")
+    for name in ("granted", "closed", "share"):
+        (disk / name).mkdir(0o755 if name == "share" else 0o710)
+        (disk / name / "file").write_bytes(BINARY)
+        os.chown(disk / name / "file", 471, 0)
+    acl = ((0x01, "", 7), (0x02, 471, 1), (0x04, "", 0), (0x10, "", 1), (0x20, "", 0))
+    rights.apply(f"{disk}/granted", rights.Rights("root", "root", 0o710, acl))
+    found = {one.path for one in written.search({471}).files}
+    assert found == {f"{disk}/granted/file", f"{disk}/share/file"}
 
 
 def test_recent_files_of_a_user_are_found_once_for_each_folder(disk):

@@ -107,7 +107,7 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
 
 
 def _unshared(folders: Sequence[str]) -> list[str]:
-    real = map(os.path.realpath, folders)
+    real = (path for path in map(os.path.realpath, folders) if not below(path, [written.SHARE]))
     return [path for path in real if written.is_searched(path) and not holds_others(path)]
 
 

@@ -52,7 +52,7 @@ def links(skip: Sequence[str]) -> list[str]:
     """The links near the top of the local disks: a program may use one that no setting names."""
 
     def enter(path: str, _: os.stat_result) -> bool:
-        return path.count("/") < LINK_DEPTH and path not in (*_HOMES, *skip)
+        return path.count("/") < LINK_DEPTH and path not in (*_HOMES, written.SHARE, *skip)
 
     entries = islice(written.walk(enter), MOST_ENTRIES)
     return [path for path, about in entries if stat.S_ISLNK(about.st_mode) and path.isprintable()]
