@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.kinds.folders.moving import FILES, RECORD
+from holdfast.kinds.folders.moving import RECORD
+from holdfast.kinds.folders.task import FILES
 from holdfast.kinds.volume.attaching import device
 from holdfast.local import cgroup
 from holdfast.local.rehearsing import FOLDER

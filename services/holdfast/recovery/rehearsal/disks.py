@@ -123,7 +123,7 @@ def _folders(plan: Plan, task: Folders) -> None:
         )
     translation = ids.translation(task)
     for path in task.paths:
-        source = str(plan.outside(f"{task.store}/{moving.FILES}{path}"))
+        source = str(plan.outside(task.stored(path)))
         points.make(point := str(plan.outside(path)))
         if translation.needed:
             idmap.bind(task, translation, source, point)

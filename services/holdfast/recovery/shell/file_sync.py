@@ -15,14 +15,12 @@ from holdfast.events import Draft
 from holdfast.events.fields import node_entity
 from holdfast.events.signatures import RequestProof
 from holdfast.ids import uuid7
-from holdfast.keys import sealing
 from holdfast.local import image, programs
 from holdfast.local.environment import clean_environment
 from holdfast.recovery import behaviour
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.readiness import reader, settings
-from holdfast.recovery.sync import replacing
-from holdfast.recovery.sync.job import Done, Job
+from holdfast.recovery.sync.job import Done, Job, journal_file
 from holdfast.service import Runtime
 from holdfast.wire import Acknowledged, Refused
 from holdfast.wire.audit import CommandRequest
@@ -73,7 +71,7 @@ class FileSync:
         self, rt: Runtime, actors: Mapping[str, Actor], emit: Callable[[Draft], None]
     ) -> None:
         self._rt, self._actors, self._emit = rt, actors, emit
-        self._secret = sealing.new_secret()
+        self._secret = os.urandom(32)  # an X25519 key, without the import of `sealing`
         self._steps, self._results = _Buffers(), _Buffers()
         self._changing = Counter[str]()
 
@@ -85,7 +83,7 @@ class FileSync:
 
     async def undo_unfinished(self) -> None:
         """Put the old files back if a change was interrupted, as by a power cut."""
-        if await asyncio.to_thread(os.path.lexists, replacing.journal_file()):
+        if await asyncio.to_thread(os.path.lexists, journal_file()):
             with self._holding(_ANY_GROUP):
                 result = await _run(b"")
             if isinstance(result, Failed):

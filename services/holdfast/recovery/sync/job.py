@@ -1,9 +1,17 @@
-"""What recovery tells the program `steps`, and what that answers. Both are MessagePack."""
+"""What recovery tells the program `steps`, and what that answers. Both are MessagePack.
+
+Recovery imports nothing else of this package, so that it starts quickly.
+"""
+
+from pathlib import Path
 
 import msgspec
 
 from holdfast.config.model import Followed
 from holdfast.kinds.setup import Service
+from holdfast.local import image
+
+KEPT = "/var/lib/holdfast-replaced"
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,3 +42,8 @@ class Done(msgspec.Struct, frozen=True, tag=True):
     """A step's result. The other answer is `holdfast.wire.file_sync.Failed`."""
 
     content: bytes = b""
+
+
+def journal_file() -> Path:
+    """Return the file that exists while a change is unfinished."""
+    return Path(image.host_root() + KEPT, "unfinished")

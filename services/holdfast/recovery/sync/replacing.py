@@ -19,8 +19,8 @@ from holdfast.local import absent, image, programs, rights
 from holdfast.local.files import private, replace_durably, sync_folder
 from holdfast.recovery.sync import entries
 from holdfast.recovery.sync.entries import Entries, Entry
+from holdfast.recovery.sync.job import KEPT, journal_file
 
-KEPT = "/var/lib/holdfast-replaced"
 COMMAND_WITHIN = 60.0
 _STAGE = ".holdfast-new"
 """The name of the folder in which new files wait, beside their place. Only root can enter it."""
@@ -32,11 +32,6 @@ class Journal(msgspec.Struct, frozen=True):
     old: Entries
     commands: Sequence[Sequence[str]]
     """They make the services use the old files again."""
-
-
-def journal_file() -> Path:
-    """Return the file that exists while a change is unfinished."""
-    return Path(image.host_root() + KEPT, "unfinished")
 
 
 @contextlib.contextmanager

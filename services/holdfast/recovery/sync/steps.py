@@ -22,7 +22,7 @@ from holdfast.local import compared, mounts
 from holdfast.local.environment import of_resource
 from holdfast.recovery.sync import parcel, replacing, units
 from holdfast.recovery.sync.entries import Scope
-from holdfast.recovery.sync.job import Done, Job
+from holdfast.recovery.sync.job import Done, Job, journal_file
 from holdfast.recovery.sync.receiving import Receiver
 from holdfast.wire.file_sync import Failed, GiveKey, Outcome, Pack, Plan, Replace, Step
 
@@ -59,7 +59,7 @@ async def _receive(job: Job, step: Plan) -> Outcome:
         purpose = step.purpose(job.cluster, "pack", step.source, job.node)
         content = sealing.unseal(_verify(job, step.parcel, step.source, purpose), job.secret)
         received = msgspec.msgpack.decode(content, type=parcel.Parcel).relocated()
-    changes = isinstance(step, Replace) or replacing.journal_file().exists()
+    changes = isinstance(step, Replace) or journal_file().exists()
     with replacing.locked() if changes else contextlib.nullcontext():
         scope, found = await _survey(job)
         receiver = Receiver(job, scope, received, found)

@@ -12,7 +12,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.programs import run
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, idmap, ids, moving
-from holdfast.kinds.folders.task import Copying, Task
+from holdfast.kinds.folders.task import FILES, Copying, Task
 from holdfast.structs import replace
 
 TRANSLATED = "./adding-translated"
@@ -24,8 +24,8 @@ def live_pass(task: Task, node: str, report: Callable[[Copying], None]) -> None:
         if moving.side(task, node) != "volume":
             raise Problem("the group's data is not on its volume: finish `holdfast unprotect`")
         for path in task.paths:
-            if os.path.lexists(moving.FILES + path):
-                earlier = os.path.abspath(moving.FILES + path)
+            if os.path.lexists(FILES + path):
+                earlier = os.path.abspath(FILES + path)
                 raise Problem(f"the volume has an earlier {path}: move {earlier} away")
         with _target(task) as target:
             copying.copy(task.paths, target, _listing(node), report=report)
@@ -42,7 +42,7 @@ def last_pass(task: Task, node: str, deadline: float) -> None:
     moving.take_originals_away(move)
     moving.check_unchanged(move)
     for path in move.task.paths:
-        os.renames(moving.ADDING + path, moving.FILES + path)
+        os.renames(moving.ADDING + path, FILES + path)
     _listing(node).unlink(missing_ok=True)
     copying.sync(".")
 

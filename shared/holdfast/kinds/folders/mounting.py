@@ -1,7 +1,6 @@
 """Starts, stops and probes the folders. A start first makes the move that was requested."""
 
 import contextlib
-import os
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -111,7 +110,7 @@ def binds(task: Task) -> list[filesystem.Task]:
     return [
         filesystem.Task(
             mountpoint=mounts.resolve(path),
-            device=os.path.normpath(f"{task.store}/{moving.FILES}{path}"),
+            device=task.stored(path),
             type=BIND,
             stop_timeout=task.stop_timeout,
         )

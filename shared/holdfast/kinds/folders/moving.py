@@ -30,12 +30,12 @@ from pathlib import Path
 
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting
-from holdfast.kinds.folders.task import Copying, Side, Task, notes
+from holdfast.kinds.folders.task import FILES, Copying, Side, Task, notes
 from holdfast.local import absent, aside, mounts
 from holdfast.local.aside import KEPT, MOVING, RETURNING
 from holdfast.local.files import replace_durably, sync_folder
 
-RECORD, LISTING, FILES = Path("moved"), Path("copied"), "./files"
+RECORD, LISTING = Path("moved"), Path("copied")
 ADDING = "./adding"
 RETURNED = "returned-"
 """With the name of a node: the record once the data is on that node's disk for good."""

@@ -18,7 +18,7 @@ from holdfast.kinds.filesystem import notes as filesystem_notes
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting, moving, points
-from holdfast.kinds.folders.task import Copying, Returnable, Task, notes
+from holdfast.kinds.folders.task import FILES, Copying, Returnable, Task, notes
 from holdfast.local import aside, disk_reserve, mounts
 from holdfast.local.aside import KEPT, RETURNING
 from holdfast.parsing.sizes import spelled
@@ -85,7 +85,7 @@ def last_pass(
 
     The folders are mounted within `mounted`. `deadline` is monotonic.
     """
-    stored = [os.path.normpath(f"{task.store}/{moving.FILES}{path}") for path in task.paths]
+    stored = [task.stored(path) for path in task.paths]
     problems = [why for path in _paths(task) if (why := _obstacle(path, ours=0))]
     if problems := problems or inspecting.writers(stored):
         raise Problem(problems[0])
@@ -134,7 +134,7 @@ def _copy(
         folder = Path(aside.make_folder(path, RETURNING))
         if (about := folder.lstat()).st_uid or not stat.S_ISDIR(about.st_mode):
             raise Problem(f"{folder} was not made by Holdfast: move it away")
-        target = str(folder / moving.FILES)
+        target = str(folder / FILES)
         copying.copy([path], target, folder / moving.LISTING, deadline=deadline, report=report)
 
 

@@ -16,6 +16,8 @@ from holdfast.local.files import replace_atomically
 
 TASK = "HOLDFAST_FOLDERS"
 NOTES = Path("/run/holdfast/folders")
+FILES = "./files"
+"""The folder of the store that holds the data."""
 LAST_ID = 2**32 - 2
 Side = Literal["local", "volume"]
 
@@ -30,6 +32,10 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     stop_timeout: float = 60.0
     users: dict[str, int] = {}
     groups: dict[str, int] = {}
+
+    def stored(self, path: str) -> str:
+        """Return where a path lies on the volume, with the ids that are stored there."""
+        return os.path.normpath(f"{self.store}/{FILES}{path}")
 
 
 class Translation(msgspec.Struct, frozen=True, kw_only=True):

@@ -21,7 +21,6 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import ids, owners
-from holdfast.kinds.folders.moving import FILES
 from holdfast.kinds.folders.section import PROGRAM, FoldersResource
 from holdfast.kinds.folders.task import TASK, Task, printable
 from holdfast.local import programs
@@ -185,7 +184,7 @@ class FileOwners:
             if isinstance(config, FilesystemResource) and config.task().mountpoint not in stores
         }
         for name, task in self._tasks.items():
-            folders[name] = [_stored(task, path) for path in task.paths]
+            folders[name] = [task.stored(path) for path in task.paths]
         if not folders or os.geteuid() or any(one.is_guest for one in configs):
             return owners.Search({}, [])
         services = [one for one in configs if not isinstance(one, _NO_SERVICES)]
@@ -194,12 +193,12 @@ class FileOwners:
             return owners.Search({}, [])
         named = [one.path for found in volumes for one in found]
         data = await asyncio.to_thread(lambda: [*named, *map(os.path.realpath, named)])
-        stored = [_stored(task, path) for task in self._tasks.values() for path in data]
+        stored = [task.stored(path) for task in self._tasks.values() for path in data]
         return owners.Search(folders, [*data, *stored])
 
     def _untranslated(self, resource: str, found: owners.Found) -> Iterator[FileOwner]:
         task = self._tasks.get(resource, _NO_TASK)
-        prefix = _stored(task, "") if task.store else ""
+        prefix = task.stored("") if task.store else ""
         for accounts, files, listed in (
             (ids.USERS, found.users, task.users),
             (ids.GROUPS, found.groups, task.groups),
@@ -242,8 +241,3 @@ class FileOwners:
                         known=one.name in by_name,
                         translatable=resource in self._tasks,
                     )
-
-
-def _stored(task: Task, path: str) -> str:
-    """Return where a path lies on the volume, with the ids that are stored there."""
-    return os.path.normpath(f"{task.store}/{FILES}{path}")
