@@ -3,6 +3,7 @@
 import contextlib
 import hmac
 import os
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,6 +25,7 @@ from holdfast.wire.file_sync import Outcome
 
 MOST_LINES, MOST_PROBLEMS = 5000, 20
 _DAEMON_RELOAD = ("systemctl", "daemon-reload")
+_WARNING = re.compile(r"(?i)[\[: ]warn(ing)?[\]:]")
 _CERTBOT_FOLDERS = "/usr/local/bin:/usr/bin:/snap/bin"
 
 
@@ -145,7 +147,9 @@ class Receiver:
         log = f"{kept}/{unit.name}.log"
         replace_atomically(Path(image.host_root() + log), ended.output or ended.how.encode())
         only_with_group = [*self._job.moving, *self._job.addresses]
-        if not unit.runs and any(word in ended.text for word in only_with_group):
+        # Apache also warns of each document root that is on the volume.
+        errors = "\n".join(line for line in ended.text.splitlines() if not _WARNING.search(line))
+        if not unit.runs and any(word in errors for word in only_with_group):
             return
         if unit.runs or not failed_before:
             raise Unfit(f"{unit.name} fails its configuration test with the new files: see {log}")

@@ -78,6 +78,10 @@ async def run_test(unit: Unit, moving: Sequence[str]) -> programs.Ended | None:
     settings = [f"{key}={values[key]}" for key in ("User", "Group") if values[key]]
     settings += [f"WorkingDirectory=-{values['WorkingDirectory'].lstrip('!-') or '/'}"]
     settings += [f"EnvironmentFile=-{file}" for file, _ in values["EnvironmentFiles"]]
+    if not unit.runs and values["RuntimeDirectory"]:  # sshd needs it, and others may share it
+        settings += [f"RuntimeDirectory={folder}" for folder in values["RuntimeDirectory"]]
+        settings += [f"RuntimeDirectoryMode={values['RuntimeDirectoryMode']:o}"]
+        settings += ["RuntimeDirectoryPreserve=yes"]
     # A test may create log files, which must not land under a volume's empty mount point.
     settings += [f'ReadOnlyPaths="-{folder}"' for folder in moving if not unit.runs]
     options = [f"--property={setting}" for setting in (*settings, f"RuntimeMaxSec={TEST_WITHIN}")]
