@@ -88,8 +88,7 @@ class Shell:
         self.variables |= dict.fromkeys(_OWN_NAME, self._real(file))
         for written in shell_text.standby_commands(text, self._is_guard):
             command = shell_text.expand(written, self.variables)
-            runs = shell_text.assign(command, self.variables).strip()
-            if runs:
+            if shell_text.assign(command, self.variables).strip() or "$(" in command:
                 yield from self._of_command(shell_text.spell_out(command), file)
             elif not sourced:  # a file of settings names the data for many jobs
                 assigned += self._named(WORD.findall(command), file)
