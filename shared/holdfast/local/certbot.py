@@ -16,6 +16,8 @@ ARCHIVE = f"{HOME}/archive"
 MOST_LINEAGES, MOST_SHARED = 200, 64
 _MEMBER = re.compile(rf"{HOME}/(?:(?:live|archive)/([^/]+)/[^/]+|renewal/([^/]+)\.conf)")
 _OF_ALL = (f"{HOME}/cli.ini", f"{HOME}/renewal-hooks")
+_PLUGIN = re.compile(rb"(?m)^(?:authenticator|installer) *= *(\w+)")
+_UNITS = {b"nginx": ["nginx.service"], b"apache": ["apache2.service", "httpd.service"]}
 
 
 def lineage_of(path: str) -> str:
@@ -36,6 +38,13 @@ def folders(lineage: str) -> tuple[str, str]:
 def settings(lineage: str) -> str:
     """Return the file that says how a lineage is renewed. Pure."""
     return f"{HOME}/renewal/{lineage}.conf"
+
+
+def started_units() -> set[str]:
+    """Return the units whose servers a renewal starts, outside systemd, where they are stopped."""
+    files = islice(file_trees.files([f"{HOME}/renewal"]), MOST_LINEAGES)
+    plugins = (one for _, real in files for one in _PLUGIN.findall(compared.content_of(real)))
+    return {unit for plugin in plugins for unit in _UNITS.get(plugin, ())}
 
 
 def used_by(key_files: Iterable[str], avoided: Sequence[str]) -> list[str]:

@@ -134,6 +134,7 @@ HARMFUL_SCRIPTS = [
     'cd "$(dirname "$0")" && ./inner.sh',
     "`dirname $0`/inner.sh",
     "${0%/*}/inner.sh",
+    'OUTPUT="$(/opt/jobs/inner.sh 2>&1)"',
     'HERE="$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" &>/dev/null && pwd)"\n"$HERE"/inner.sh',
     'HERE=$(dirname "$(readlink -f "$0")")\n. /etc/default/shop\nsh "${HERE}/inner.sh"',
     'for app in wiki shop; do\n sqlite3 /var/lib/"$app"/db .dump\ndone',
@@ -215,6 +216,20 @@ def test_a_timers_first_command_guards_it_unless_it_may_fail(may_fail):
     job = schedules.timer_job({"Id": "b.timer", "FragmentPath": "/b.timer"}, service)
     shell = Shell(service=SHOP, avoided=[], directory="/", variables={})
     assert any(shell.uses(job.script, job.source)) == may_fail
+
+
+@pytest.mark.parametrize(("plugin", "joining"), [("nginx", ["certbot.timer"]), ("webroot", [])])
+def test_certbots_timer_follows_the_server_that_it_would_start(host, monkeypatch, plugin, joining):
+    async def timers(besides):
+        renews = [("", ["/usr/bin/certbot", "-q", "renew"], False)]
+        service = {"Id": "certbot.service", "FragmentPath": "/c.service", "ExecStart": renews}
+        return [schedules.timer_job({"Id": "certbot.timer", "FragmentPath": "/c.timer"}, service)]
+
+    monkeypatch.setattr(schedules, "timers", timers)
+    host({"etc/letsencrypt/renewal/shop.conf": f"[renewalparams]\nauthenticator = {plugin}\n"})
+    nginx = Service(units=["nginx.service"], folders=[])
+    assert asyncio.run(jobs.timers_of(nginx, [], [])) == joining
+    assert not asyncio.run(jobs.timers_of(SHOP, [], []))
 
 
 def test_only_debian_ignores_a_renamed_job(host):

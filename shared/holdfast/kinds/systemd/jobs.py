@@ -14,7 +14,7 @@ from holdfast.kinds.systemd.manager import booted
 from holdfast.kinds.systemd.schedules import Job
 from holdfast.kinds.systemd.scripts import Service, Shell, Use
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import image, mounts
+from holdfast.local import certbot, image, mounts
 from holdfast.local.file_trees import is_below
 
 
@@ -97,8 +97,11 @@ async def timers_of(service: Service, users: Collection[str], leave: Sequence[st
     mention = re.compile(rf"(?<![\w@.-])({names})(?![\w@-])")
     naming = [job for job in timers if mention.search(f"{job.related} {job.script}")]
     stock = await packages.unchanged([job.file for job in naming if job.user == "root"])
+    is_started_by_certbot = (await asyncio.to_thread(certbot.started_units)) & {*service.units}
 
     def belongs(job: Job) -> bool:
+        if is_started_by_certbot and "certbot" in job.script:
+            return True
         if job.timer in uses:
             return not uses[job.timer].among_others  # each host needs the backup of its own files
         return (job in naming and job.file not in stock) or job.user in {*users} - {"root"}
