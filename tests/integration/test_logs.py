@@ -95,8 +95,8 @@ async def test_only_an_operators_signature_opens_a_log(cluster):
         bus = await cluster.local.connect(user)
         signers.append(bus.signer)
         await bus.close()
-    request = LogsRequest(operator="ann", place="alpha", name=GROUP)
-    for subject in (subjects.recovery_admin("alpha"), subjects.admin("decider")):
+    request = LogsRequest(operator="ann", name=GROUP)
+    for subject in (subjects.recovery_admin("alpha"), subjects.decider_admin("alpha")):
         for signer in signers:
             asking = cluster.operator.signing_with(signer)
             reply = await asking.request(subject, request, LogsReply | Refused, timeout=30)

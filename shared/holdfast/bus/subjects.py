@@ -87,6 +87,11 @@ def recovery_admin(node: str) -> str:
     return f"ha.admin.recovery-{node}"
 
 
+def decider_admin(place: str) -> str:
+    """Where operators ask one decider for its logs. No other one hears the signed request."""
+    return f"ha.admin.decider-{place}"
+
+
 def audit(place: str) -> str:
     """Where `holdfast audit` asks one place's notifier. Earlier versions do not listen there."""
     return f"ha.admin.audit-{place}"

@@ -34,6 +34,7 @@ async def read_state(login: Login, instance: str) -> str:
     ended = await programs.run(command, login.timeout, environment, merged=False)
     if ended.ok and len(states := ended.text.split()) == 1:
         return states[0]
-    reason = "EC2 does not know it" if ended.ok else ended.last_line or ended.how
-    problem = f"this fence_aws needs EC2's word that {instance} has stopped ({reason[:200]})"
-    raise FenceError(f"{problem}: {_REMEDY}", place=login.get("region"), cure=_REMEDY)
+    reason = "EC2 does not know it" if ended.ok else ended.how
+    problem = f"this fence_aws needs EC2's word that {instance} has stopped ({reason})"
+    place, output = login.get("region"), ended.errors.decode(errors="replace")
+    raise FenceError(f"{problem}: {_REMEDY}", place=place, cure=_REMEDY, output=output)

@@ -25,6 +25,10 @@ _ENDED = ("shutdown", "destroyed", "crashed", "failed", "daemon")
 """Reasons for `shut off` which say that the guest's last run ended on that hypervisor."""
 _ACTIVE = ("running", "idle", "blocked", "paused", "in shutdown", "crashed", "pmsuspended")
 _ANSWER = re.compile(r"(.*?)^holdfast-exit (\d+)$", re.S | re.M)
+_KNOWN_ERROR = re.compile(
+    "Permission denied|Host key verification failed|Connection (refused|timed out)|No route to host"
+)
+"""Only these words are quoted: a login script, a proxy or a hook may print anything."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,8 +151,9 @@ def _failed(login: Login, problem: str, output: str) -> FenceError:
         "the device's user must be able to run virsh domstate, dominfo, destroy and "
         "managedsave-remove there; a dead hypervisor needs a level that switches it off"
     )
-    said = " ".join(output.split())[-100:]
-    return FenceError(f"{problem} ({said}): {cure}", place=login.host, cure=cure)
+    if known := _KNOWN_ERROR.search(output):
+        problem += f" ({known[0]})"
+    return FenceError(f"{problem}: {cure}", place=login.host, cure=cure, output=output)
 
 
 def ssh_command(login: Login) -> list[str]:
@@ -188,9 +193,11 @@ async def _ssh(login: Login, script: str) -> str:
             words, login.timeout, given=script.encode(), most=program.MAX_OUTPUT, new_session=True
         )
     if ended.late:
-        raise _failed(login, "the hypervisor does not answer", f"not within {login.timeout:g} s")
+        raise _failed(
+            login, f"the hypervisor does not answer within {login.timeout:g} s", ended.text
+        )
     if ended.code is None:
-        raise _failed(login, "ssh cannot be run", ended.diagnosis)
+        raise _failed(login, f"ssh cannot be run ({ended.how})", "")
     return ended.text
 
 

@@ -16,7 +16,14 @@ OLD_NAMES = {
 
 
 class FenceError(HoldfastError):
-    """An agent that cannot be used as configured, or did not answer. Proves nothing of the node."""
+    """An agent that cannot be used as configured, or did not answer. Proves nothing of the node.
+
+    `output` is what a program has printed. It may hold secrets, so it belongs in the fence log.
+    """
+
+    def __init__(self, problem: str, *, place: str, cure: str, output: str = "") -> None:
+        super().__init__(problem, place=place, cure=cure)
+        self.output = output
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,6 @@ MAX_BYTES = 36 * 1024
 class LogsRequest(Change, frozen=True, kw_only=True, tag="logs"):
     """Asks for the ends of a place's logs. It is signed because the reply may hold secrets."""
 
-    place: Name
     name: Name
     """A group, a volume or a node."""
     part: Name | None = None

@@ -8,7 +8,6 @@ from holdfast.events.fields import BootId, Epoch, GroupName, Name, NodeName, Rea
 from holdfast.events.policies import Scope
 from holdfast.overrides import UnixTime
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest, PlaceRequest
-from holdfast.wire.logs import LogsRequest
 from holdfast.wire.message import Change, Message
 from holdfast.wire.surveys import SurveyRequest
 
@@ -151,7 +150,6 @@ AdminRequest = (
     | SurveyRequest
     | OverrideRequest
     | SnapshotRequest
-    | LogsRequest
     | FenceRequest
     | ApplyRequest
     | ConfigurationRequest

@@ -11,11 +11,21 @@ import pytest
 
 from holdfast import checks, log_reading
 from holdfast.checks.probe import Own
-from holdfast.config.model import CommandCheck, CommandResource, ProcessResource, RedisCheck
+from holdfast.config.model import (
+    CommandCheck,
+    CommandResource,
+    FenceDevice,
+    Node,
+    ProcessResource,
+    RedisCheck,
+)
+from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.kinds import registry
 from holdfast.kinds.address import route_command
 from holdfast.kinds.address.routing import Holder
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction
+from holdfast.kinds.container import connection
+from holdfast.kinds.container.members import explain_start_failure
 from holdfast.kinds.ocf import section as ocf
 from holdfast.kinds.site import Site
 from holdfast.kinds.vm.answers import without_hook_output
@@ -134,6 +144,41 @@ async def test_a_grant_command_that_fails(logged):
     assert_withheld(str(raised.value), await logged("v.grant", SECRET), "holdfast logs v grant")
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        f"failed to mount local volume: mount //nas/x:/data, data: password={SECRET}: no route",
+        f'exec: "serve --password={SECRET}": executable file not found in $PATH',
+    ],
+)
+async def test_a_container_engine_that_refuses(body, logged):
+    refused = connection.Refused(500, body)
+    assert SECRET not in str(refused)
+    failure = explain_start_failure(refused, None, ProgramLog("web", "app"))
+    assert_withheld(str(failure), await logged("web.app", SECRET))
+
+
+async def test_a_login_to_a_hypervisor_that_fails(tmp_path, logged):
+    agent, ssh = tmp_path / "fence_virsh", tmp_path / "ssh"
+    parameters = "".join(
+        f'<parameter name="{name}"><content type="string"/></parameter>'
+        for name in ("action", "ip", "username", "plug", "ssh_path")
+    )
+    actions = '<action name="off"/><action name="status"/>'
+    agent.write_text(
+        f'#!/bin/sh\necho \'<resource-agent name="fence_virsh"><parameters>{parameters}'
+        f"</parameters><actions>{actions}</actions></resource-agent>'"
+    )
+    ssh.write_text(f"#!/bin/sh\necho 'Permission denied for {SECRET}'; exit 255")
+    agent.chmod(0o755)
+    ssh.chmod(0o755)
+    options = {"ip": "127.0.0.1", "username": "root", "ssh_path": str(ssh)}
+    node = Node(address="127.0.0.1", fence=[FenceDevice(agent=str(agent), options=options)])
+    detail = (await fence("alpha", "boot", node, "status")).detail
+    assert "(Permission denied)" in detail
+    assert_withheld(detail, await logged("alpha.fence", SECRET), "holdfast logs alpha fence")
+
+
 def test_a_hook_of_libvirt_is_quoted_only_if_it_is_ours():
     error = (
         "error: Failed to start domain 'erp'\nerror: Hook script execution failed: internal error: "
@@ -159,7 +204,7 @@ async def test_a_log_is_bounded_and_a_repeated_entry_is_written_once(logged):
 
 
 def read_logs(state: Path, name: str = "web", **keys):
-    request = LogsRequest(operator="ann", place="alpha", name=name, **keys)
+    request = LogsRequest(operator="ann", name=name, **keys)
     return log_reading.read(state, log_reading.NODE_FOLDERS, request)
 
 
@@ -186,6 +231,6 @@ def test_the_largest_reply_fits_into_a_message(tmp_path):
 
 
 async def test_a_request_without_a_verified_signature_gets_no_log(tmp_path):
-    request = LogsRequest(operator="ann", place="alpha", name="web")
+    request = LogsRequest(operator="ann", name="web")
     reply = await log_reading.answer(tmp_path, log_reading.NODE_FOLDERS, request)
     assert isinstance(reply, Refused)

@@ -30,7 +30,6 @@ from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import program_logs
 from holdfast.overrides import utc
-from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.logs import MAX_LINES, LogsReply, LogsRequest
 
@@ -59,7 +58,7 @@ class _Source(NamedTuple):
 
     @classmethod
     def decider(cls, place: str) -> "_Source":
-        return cls(place, subjects.admin("decider"), log_reading.DECIDER_FOLDERS)
+        return cls(place, subjects.decider_admin(place), log_reading.DECIDER_FOLDERS)
 
 
 async def logs(
@@ -93,7 +92,7 @@ async def logs(
         Print the logs as JSON.
     """
     here = access.find(which)
-    wanted = LogsRequest(operator=getpass.getuser(), place="", name=name, part=part, lines=lines)
+    wanted = LogsRequest(operator=getpass.getuser(), name=name, part=part, lines=lines)
     cluster, bus = here.last_known(), None
     async with contextlib.AsyncExitStack() as stack:
         if here.user != OPERATOR:
@@ -111,10 +110,9 @@ async def logs(
                 silence = error.problem
 
         async def fetch(source: _Source) -> tuple[str, LogsReply | Refused]:
-            request = replace(wanted, place=source.place)
-            reply = await _ask(bus, source.subject, request) if bus else None
+            reply = await _ask(bus, source.subject, wanted) if bus else None
             if reply is None and (state := here.states.get(source.place)):
-                reply = log_reading.read(state, source.folders, request)
+                reply = log_reading.read(state, source.folders, wanted)
             return source.place, reply or Refused(reason=silence)
 
         replies = await asyncio.gather(*map(fetch, _list_sources(cluster, wanted, on)))

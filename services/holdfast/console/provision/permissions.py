@@ -169,6 +169,7 @@ def _failover_decider(place: str) -> Grant:
             subjects.path_pulse("*", place, "*"),
             subjects.lease(place),
             subjects.admin("decider"),
+            subjects.decider_admin(place),
             subjects.admin("inspect"),
             f"{relay.ASKED}>",
         ],

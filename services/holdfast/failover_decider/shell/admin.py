@@ -77,7 +77,7 @@ from holdfast.wire.configurations import (
     PlaceReply,
     PlaceRequest,
 )
-from holdfast.wire.logs import LogsReply, LogsRequest
+from holdfast.wire.logs import LogsRequest
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.replies import StandbysReply
 from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, SurveyRequest
@@ -92,9 +92,8 @@ Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """A thorough preflight by recovery on a node: group, node, boot."""
 MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
-FromPlace = SnapshotReply | LogsReply
 FromNodes = TryReply | SurveyReply | ObservationsReply
-Reply = StatusReply | StandbysReply | Begun | Refused | FromPlace | FromNodes | Applying
+Reply = StatusReply | StandbysReply | Begun | Refused | SnapshotReply | FromNodes | Applying
 
 
 async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
@@ -265,12 +264,15 @@ class Admin:
         """Begin to listen."""
         gate = Gate(self._rt, self._addressed)
         await self._rt.bus.serve(subjects.admin("decider"), AdminRequest, self.asked, gate)
+        read_logs = partial(log_reading.answer, self._rt.home.state, log_reading.DECIDER_FOLDERS)
+        own_subject = subjects.decider_admin(self._rt.place)
+        await self._rt.bus.serve(own_subject, LogsRequest, read_logs, Gate(self._rt))
         self._rt.spawn(self._comparisons.run(), "comparisons")
         self._rt.spawn(compare_accounts(self._rt.bus, self._state), "accounts")
         self._rt.spawn(offer_turns(self._rt.bus, self._state), "turns for rehearsals")
 
     def _addressed(self, request: AdminRequest) -> bool:
-        if isinstance(request, SnapshotRequest | PlaceRequest | LogsRequest):
+        if isinstance(request, SnapshotRequest | PlaceRequest):
             return request.place == self._rt.place
         return self._state().leading
 
@@ -283,9 +285,6 @@ class Admin:
                 now = clock.monotonic()
                 snapshot = Snapshot(state=self._state(), voter=self._voter.state, now=now)
                 return await asyncio.to_thread(pack, snapshot)
-            case LogsRequest():
-                folders = log_reading.DECIDER_FOLDERS
-                return await log_reading.answer(self._rt.home.state, folders, request)
             case PlaceRequest():
                 return await self._bundles.answer(request, await answer_place(self._rt, request))
             case StatusRequest(observations_of=str(node)):

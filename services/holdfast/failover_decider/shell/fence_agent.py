@@ -74,7 +74,7 @@ async def fence(
         try:
             result = await (level.off() if action == "off" else level.status())
         except FenceError as error:
-            result = _failure(level.agents, error)
+            result = _failure(node, level.agents, error)
         if result.outcome != "failed":
             return result
         failures.append(result)
@@ -97,7 +97,7 @@ async def check_each(node: str, boot: str, config: Node) -> list[tuple[str, Fenc
         try:
             seen += await level.look(device)
         except FenceError as error:
-            results.append((label(device, node), _failure(device.agent, error)))
+            results.append((label(device, node), _failure(node, device.agent, error)))
     if asked and not results:
         joint = level.judged(seen)
         joint = replace(joint, outcome="failed") if joint.doubt else joint
@@ -106,13 +106,15 @@ async def check_each(node: str, boot: str, config: Node) -> list[tuple[str, Fenc
         try:
             result = await level.check(device)
         except FenceError as error:
-            result = _failure(device.agent, error)
+            result = _failure(node, device.agent, error)
         results.append((label(device, node), result))
     return results
 
 
-def _failure(agents: str, error: FenceError) -> FenceResult:
-    return FenceResult("failed", agents, f"{error.place}: {error.problem}")
+def _failure(node: str, agents: str, error: FenceError) -> FenceResult:
+    detail = f"{error.place}: {error.problem}"
+    detail += ProgramLog(node, FENCE).keep(detail, error.output.encode())
+    return FenceResult("failed", agents, detail)
 
 
 def label(device: FenceDevice, node: str) -> str:
@@ -254,7 +256,8 @@ class _Level:
                 try:
                     await libvirt.discard(await self._login(device), guest)
                 except FenceError as error:
-                    return FenceResult("on", device.agent, error.problem, doubt=True)
+                    failure = _failure(self._node, device.agent, error)
+                    return replace(failure, outcome="on", doubt=True)
                 self._discarded.add((host, guest))
         saved = [(host, one) for _, host, _, one in found if one.saved_to_file]
         return self.judged(saved) if saved else None

@@ -15,6 +15,7 @@ import orjson
 
 from holdfast.http_client import NoAnswer, Response, request
 from holdfast.kinds.base import ActionFailed
+from holdfast.local.program_logs import ProgramLog
 
 MAX_ANSWER = 8 * 1024 * 1024
 MAX_HEAD = 64 * 1024
@@ -30,11 +31,16 @@ class Unsure(ActionFailed):
 
 
 class Refused(ActionFailed):
-    """The engine said no."""
+    """The engine said no. Its `body` may repeat a volume's options or a hook's output."""
 
     def __init__(self, status: int, body: str) -> None:
-        super().__init__(f"the container engine said: {body or status}")
         self.status, self.body = status, body
+        self._problem = f"the container engine has refused a request with status {status}"
+        super().__init__(f"{self._problem}: see the engine's log")
+
+    def explain(self, log: ProgramLog) -> str:
+        """Put the engine's words into the log, and return a reason that names it."""
+        return self._problem + log.keep(self._problem, self.body.encode(errors="replace"))
 
 
 async def call(socket: str, method: str, target: str, body: object = None) -> bytes:

@@ -90,7 +90,7 @@ class ContainerKind:
         except (Unable, Refused) as error:
             # Nothing has begun, and nobody will stop it.
             self._guard.stand()
-            raise explain_start_failure(error, self._config.image) from error
+            raise explain_start_failure(error, self._config.image, log) from error
         try:
             await calm(engine, containers)
             project, retry_for = bool(self._config.compose), retry_until - action_time.now()
@@ -98,7 +98,7 @@ class ContainerKind:
                 engine, containers, project=project, retry_for=retry_for, log=log
             )
         except Refused as error:
-            raise await self._refused(engine, error) from error
+            raise await self._refused(engine, error, log) from error
         running = [one for one in found if one.up]
         if not running and len(found) == 1:  # it was up for a moment
             raise await ended(engine, found[0], log)
@@ -198,9 +198,9 @@ class ContainerKind:
         killed = any(one.id in ran and one.state.exit_code == KILLED for one in ended)
         return Stopped(found=bool(running), killed=killed)
 
-    async def _refused(self, engine: Engine, error: Refused) -> ActionFailed:
+    async def _refused(self, engine: Engine, error: Refused, log: ProgramLog) -> ActionFailed:
         """Docker looks for some of what a container needs only when it starts it."""
-        reason = explain_start_failure(error, self._config.image)
+        reason = explain_start_failure(error, self._config.image, log)
         if isinstance(reason, Unable) and any(one.up for one in await self._members.find(engine)):
             return ActionFailed(str(reason))
         if isinstance(reason, Unable):

@@ -13,6 +13,7 @@ from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.models import PROJECT, SERVICE, Container, Image
 from holdfast.kinds.container.options import mount
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.local.program_logs import ProgramLog
 
 NO_FOLDER = (
     "the folder {what} does not exist on this node: make it, or let what mounts it start before "
@@ -39,7 +40,7 @@ _FAILED = (
         "port {what} of this node is taken: `ss -lntup 'sport = :{what}'` shows by whom",
     ),
     (
-        r"exec: \"(?P<what>[^\"]+)\".*(?:not found|no such file)",
+        r"exec: \"(?P<what>[^\"\s]+)\".*(?:not found|no such file)",  # a name, without arguments
         "the image has no program {what}: see `command`",
     ),
     (r"(?P<what>no command) specified", "the image names no program to run: give it a `command`"),
@@ -51,8 +52,10 @@ TRIES = 3
 POLL_AGAIN = 0.2
 
 
-def explain_start_failure(refused: ActionFailed, image: str | None = None) -> ActionFailed:
-    """The same with its cure, where that is known."""
+def explain_start_failure(
+    refused: ActionFailed, image: str | None, log: ProgramLog
+) -> ActionFailed:
+    """Return the failure with its remedy where that is known, and else with the name of the log."""
     if not isinstance(refused, Refused):
         return refused
     for table, kind in ((_MISSING, Unable), (_FAILED, ActionFailed)):
@@ -61,7 +64,7 @@ def explain_start_failure(refused: ActionFailed, image: str | None = None) -> Ac
                 groups = found.groupdict()
                 what = groups["what"] or groups.get("else") or image or "it needs"
                 return kind(words.format(what=what.strip("\"'`")))
-    return refused
+    return ActionFailed(refused.explain(log))
 
 
 class Members:

@@ -30,6 +30,7 @@ from holdfast.kinds.container.watch import judge
 from holdfast.kinds.rehearsing import Stage
 from holdfast.local import cgroup, programs
 from holdfast.local.files import replace_durably
+from holdfast.local.program_logs import ProgramLog
 from holdfast.parsing.text import printable
 from holdfast.structs import replace
 
@@ -89,7 +90,8 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
     except Unsure as error:
         raise Unable(str(error)) from error
     except ActionFailed as error:
-        reason = str(explain_start_failure(error, config.image))
+        log = ProgramLog(stage.group, stage.resource)
+        reason = str(explain_start_failure(error, config.image, log))
         raise ActionFailed(reason.replace(clones.clone_name(stage.id, ""), "")) from error
     stage.not_tried("the engine's own networks, DNS, published ports and log driver")
     if not config.image:
@@ -201,7 +203,8 @@ class _Cloning:
                     await self._hold_network(one)
             return [await self._clone(one, mounts[one.name]) for one in originals]
         except Refused as error:  # which says nothing about a real start
-            raise Unable(f"no clone can be made: {error}") from error
+            reason = error.explain(ProgramLog(stage.group, stage.resource))
+            raise Unable(f"no clone can be made: {reason}") from error
 
     async def _plan_network(self, own: list[Original]) -> None:
         """Every resource of the group comes to the same addresses, and so knows the others'."""

@@ -21,6 +21,7 @@ from holdfast.kinds.container.models import PROJECT, SERVICE, Config, Container,
 from holdfast.kinds.container.options import BadOption, mount, port
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.container.watch import judge
+from holdfast.local.program_logs import ProgramLog
 
 
 @pytest.mark.parametrize(
@@ -153,11 +154,11 @@ def test_what_a_container_is_made_with() -> None:
             ActionFailed,
             "no program serve",
         ),
-        ("something else", ActionFailed, "something else"),
+        ("something else", ActionFailed, "`holdfast logs web app`"),
     ],
 )
 def test_what_an_engine_refuses_has_a_cure(said: str, kind: type[Exception], cure: str) -> None:
-    found = explain_start_failure(Refused(500, said))
+    found = explain_start_failure(Refused(500, said), None, ProgramLog("web", "app"))
     assert isinstance(found, kind)
     assert isinstance(found, Unable) == (kind is Unable)
     assert cure in str(found)
@@ -240,12 +241,13 @@ async def test_answers_that_are_none_leave_it_unsure(tmp_path: Path) -> None:
         await call(str(tmp_path / "nobody"), "GET", "/_ping")
 
 
-async def test_a_refusal_is_told_in_the_engines_words(tmp_path: Path) -> None:
+async def test_a_refusal_keeps_the_engines_words_out_of_its_message(tmp_path: Path) -> None:
     content = json.dumps({"message": "no room"}).encode()
     head = b"HTTP/1.1 500 Oops\r\nContent-Length: %d\r\n\r\n" % len(content)
     async with listening(tmp_path / "s", says(head + content)) as path:
-        with pytest.raises(Refused, match="no room"):
+        with pytest.raises(Refused, match="status 500") as raised:
             await call(path, "GET", "/x")
+    assert (raised.value.body, "no room" in str(raised.value)) == ("no room", False)
 
 
 def action(known: ResourceState) -> RunAction:

@@ -71,6 +71,8 @@ class _Ec2:
         found = _ERROR_CODE.search(ended.errors.decode(errors="replace"))
         if found and found[1] == "DryRunOperation":
             return {}
+        if b"custom-process" in ended.errors:  # the rest is the output of a user's program
+            raise Refused("the `credential_process` of aws has failed: run it by hand to see why")
         raise Refused(f"aws ec2 {arguments[0]}: {ended.last_line or ended.how}")
 
 
