@@ -9,8 +9,10 @@ from holdfast.config.model import HttpCheck, ProcessResource, TcpCheck
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.recovery.shell.readiness import ability, inspection, poller
+from holdfast.local import image
+from holdfast.recovery.shell.readiness import ability, inspection, jobs, poller
 from holdfast.recovery.shell.reporter import ReadinessSignals
+from holdfast.structs import replace
 from tests.unit.recovery.test_ability import commanded, plan, script, stopped
 
 
@@ -24,6 +26,23 @@ def patient(monkeypatch):
 def passive(**resources):
     made = plan(**resources)
     return poller.Readiness(made, lambda: stopped(made), lambda: None)
+
+
+async def test_a_preflight_sees_that_a_job_has_just_been_corrected(tmp_path, monkeypatch):
+    monkeypatch.setattr(ability, "WITHIN", 60.0)
+    monkeypatch.setattr(jobs, "SEARCH_WITHIN", 60.0)
+    monkeypatch.setattr(image, "host_root", lambda: str(tmp_path))
+    job = tmp_path / "etc/cron.d/mirror"
+    job.parent.mkdir(parents=True)
+    job.write_text("0 4 * * * root rsync -a --delete /srv/holdfast-test /backup\n")
+    data = FilesystemResource(device="/dev/absent", mountpoint="/srv/holdfast-test")
+    made = replace(plan(data=data), moving=("/srv/holdfast-test",))
+    node = poller.Readiness(made, lambda: replace(stopped(made), phase="active"), lambda: None)
+    await node.refresh()
+    assert "/etc/cron.d/mirror" in node.jobs
+    job.unlink()
+    await node.preflight()
+    assert not node.jobs
 
 
 async def test_a_taken_port_is_found_within_a_day_and_its_cure_within_a_minute(monkeypatch):

@@ -194,15 +194,22 @@ class Readiness:
 
     async def preflight(self) -> PreflightReply:
         """Before a move. If that takes too long, the last finding stands."""
-        found, search, reviewed = await asyncio.gather(
+        found, search, reviewed, _ = await asyncio.gather(
             self._ability(ability.WITHIN),
             self._holders.search(ability.WITHIN),
             self.written.catch_up(ability.WITHIN),
+            self._recheck_jobs(),
         )
         unable = self.unable if found is None else found
         if search is None or not (reviewed or search.held or self._stopped):
             return PreflightReply(unable=unable, pending=not unable)
         return PreflightReply(unable=unable or search.held, held=search.held)
+
+    async def _recheck_jobs(self) -> None:
+        """Search again, so that a job that has just been corrected no longer refuses the move."""
+        if self.jobs and not self._stopped:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._jobs.refresh(), ability.WITHIN)
 
     async def inspect(self, *, idle: bool) -> PreflightReply:
         """For `holdfast try`. `idle`: the group runs on no node."""
