@@ -81,6 +81,15 @@ async def test_off_is_proven_by_status(tmp_path: Path) -> None:
     assert "plug=7" in switch.told()
 
 
+async def test_off_is_proven_although_the_order_expires_during_the_status(tmp_path):
+    switch = Switch(tmp_path)
+
+    def stands():
+        return not switch.log.exists() or "action=status" not in switch.told()
+
+    assert (await fence("alpha", "b", node(switch.device()), "off", stands)).outcome == "off"
+
+
 def switch_named(folder: Path, name: str) -> Switch:
     """A switch whose metadata has the name of a known agent, as that of a wrapper has."""
     (folder / name).mkdir()

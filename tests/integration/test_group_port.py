@@ -91,6 +91,7 @@ async def test_haproxy_sees_no_restart_and_no_crash_but_a_stop(probed: Probed, t
     alpha = probed.alpha
     with balancer(tmp_path, "web", "127.0.0.1", probed.port) as seen:
         for ending in (signal.SIGTERM, signal.SIGKILL):
+            await alpha.renewed()  # one lease covers one restart, and not two in a row
             await alpha.end(ending)
             await asyncio.sleep(1.5)  # a slow start, in which HAProxy checks at least once
             alpha.start()

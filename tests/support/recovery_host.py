@@ -19,6 +19,7 @@ from holdfast.bus.errors import BusUnavailable
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, EventData, Health, Layer, decode_data
 from holdfast.structs import replace
+from holdfast.timing import PROFILES
 from holdfast.wire import (
     Acknowledged,
     Claim,
@@ -117,7 +118,7 @@ class Host:
     def __init__(
         self, bus: Bus, server: NatsServer, folder: Path, groups: str, profile: str = PROFILE
     ) -> None:
-        self.bus, self.folder = bus, folder
+        self.bus, self.folder, self._profile = bus, folder, profile
         self.voters = Voters(bus)
         self.pulses: list[RecoveryPulse] = []
         self._since = 0.0
@@ -221,6 +222,16 @@ class Host:
             lambda: bool(self.pulses) and self.pulses[-1].lease_valid == held,
             within=PATIENCE,
             what=f"lease {held}; log {self.log()}",
+        )
+
+    async def renewed(self) -> None:
+        """Wait until it reports a renewal of its lease that it has requested after this call."""
+        timing = PROFILES[self._profile]
+        wanted = clock.monotonic() + timing.ttl - timing.margin
+        await until(
+            lambda: bool(self.pulses) and self.pulses[-1].lease_until >= wanted,
+            within=PATIENCE,
+            what=f"a renewal; log {self.log()}",
         )
 
     async def event(self, kind: type[EventData], count: int = 1) -> Envelope:

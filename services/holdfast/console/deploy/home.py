@@ -32,6 +32,7 @@ from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.certificates import keep_days, require_authority
+from holdfast.console.provision.encryption import has_tls
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins
@@ -120,7 +121,7 @@ class Home:
 
     def make_keys(self, cluster: ClusterFile) -> None:
         """For places that have none yet. The authority may be offline otherwise."""
-        tls = (self.path / OPERATOR / "ca.pem").exists()
+        tls = has_tls(self.path)
         known = key_list.places_in(self.path)
         # An interruption may have left a new place with seeds only.
         known = [one for one in known if not (tls and self._lacks_certificates(one))]

@@ -11,6 +11,7 @@ from holdfast.console.deploy.machine import CLUSTER
 from holdfast.console.deploy.rollout import begin
 from holdfast.console.deploy.running import Options, require_unchanged
 from holdfast.console.provision import certificates
+from holdfast.console.provision.encryption import has_tls
 from holdfast.errors import HoldfastError
 
 
@@ -43,7 +44,7 @@ async def change(text: str, base: int, options: Options) -> None:
         rollout.text = text
         await rollout.survey()
         rollout.need_all()
-        if (rollout.home.path / "operator" / "ca.pem").exists():
+        if has_tls(rollout.home.path):
             await rollout.try_new_certificates()
             certificates.renew(new.places(), (), rollout.home.path, {})
         await rollout.prepare()

@@ -26,6 +26,7 @@ from holdfast.console.deploy.preflight import Restart, lost_copies, majority_at_
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.running import Options, Running, require_unchanged
 from holdfast.console.provision import key_list
+from holdfast.console.provision.encryption import has_tls
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import group_entity, volume_entity
 
@@ -131,7 +132,7 @@ class Rollout:
 
     async def try_new_certificates(self, *, also: str = "") -> None:
         """Refuses unless the same places accept what the authority would issue now."""
-        if (self.home.path / "operator/ca.pem").exists():
+        if has_tls(self.home.path):
             await self._equip(also)
             acceptance.require_before_issuing(self.home.path, await self._verifying(also))
 

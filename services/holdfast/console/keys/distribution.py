@@ -34,6 +34,7 @@ from holdfast.console.deploy.machine import CLUSTER, Failed
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.provision import key_list
 from holdfast.console.provision.credentials import bus_files
+from holdfast.console.provision.encryption import has_tls
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox.host import configure_bus
 from holdfast.console.sandbox.local_cluster import LocalCluster
@@ -68,7 +69,7 @@ class KeyFolder:
     @property
     def tls(self) -> bool:
         """Whether the bus speaks TLS."""
-        return (self.path / "operator/ca.pem").exists()
+        return has_tls(self.path)
 
     def places(self) -> list[str]:
         """Those that are not shut out. Raises HoldfastError."""

@@ -73,8 +73,7 @@ def initialise(
         key_list.begin(out)
     key_list.record(out)
     if (out / READER).is_dir():
-        speaks_tls = (out / READER / "ca.pem").exists()
-        write(out / READER / SERVERS, ",".join(urls(cluster, tls=speaks_tls)) + "\n", 0o644)
+        write(out / READER / SERVERS, ",".join(urls(cluster, tls=has_tls(out))) + "\n", 0o644)
     return made
 
 

@@ -13,6 +13,7 @@ import nkeys  # type: ignore[import-untyped]
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import certificates, credentials, key_list
 from holdfast.console.provision.certificates import require_authority
+from holdfast.console.provision.encryption import has_tls
 from holdfast.console.provision.files import unwritable, write
 from holdfast.console.provision.operators import new_seed
 from holdfast.console.provision.unfinished import refuse_during_rotation
@@ -57,7 +58,7 @@ def forget(folder: Path, place: str) -> None:
 def require_new_keys_possible(folder: Path) -> None:
     """Refuses now what `give_new_keys` would."""
     refuse_during_rotation(folder)
-    if _speaks_tls(folder):
+    if has_tls(folder):
         require_authority(folder)
 
 
@@ -70,7 +71,7 @@ def give_new_keys(folder: Path, cluster: ClusterFile, place: str) -> None:
         # The next server.pem takes the names of `init --san` from the last.
         if KEY_FILES.fullmatch(path.name) and path.name != "server.pem":
             _delete(path)
-    if _speaks_tls(folder):
+    if has_tls(folder):
         certificates.renew({place: cluster.places()[place]}, (), folder, {})
     register = key_list.read_register(folder)
     others = {user: key for user, key in register.items() if key_list.place_of(user) != place}
@@ -89,10 +90,6 @@ def note_move(folder: Path, place: str, address: str | None) -> None:
         return replace(listed, left=left | ({place: address} if address else {}))
 
     key_list.change(folder, noted)
-
-
-def _speaks_tls(folder: Path) -> bool:
-    return (folder / "operator/ca.pem").exists()
 
 
 def _key_without_seed() -> str:

@@ -13,6 +13,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.console.keys.rotation.plan import Rotation, Scope
 from holdfast.console.provision import certificates, key_list
 from holdfast.console.provision.credentials import seed_file
+from holdfast.console.provision.encryption import has_tls
 from holdfast.console.provision.files import delete_folder, folder, unwritable, write
 from holdfast.console.provision.operators import new_seed
 from holdfast.console.provision.unfinished import ROTATION
@@ -67,7 +68,7 @@ def begin(out: Path, cluster: ClusterFile, scope: Scope, places: list[str]) -> R
         write(new / route_tokens.FILE, secrets.token_hex(32))
     if set(operators.read(out).bus_users()) <= set(scope.holders):
         write(new / SIGNER, new_seed())
-    if scope.holders and (out / OPERATOR / "ca.pem").exists():
+    if scope.holders and has_tls(out):
         _certify(out, new, cluster, rotation)
     write(new / PROGRESS, msgspec.json.encode(rotation))
     _rename(new, out / ROTATION)
