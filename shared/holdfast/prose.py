@@ -37,7 +37,7 @@ def expendable(rank: Callable[[Any], Any] = lambda _: 0) -> msgspec.Meta:
 def shortened(text: str, limit: int = MAX_REASON) -> str:
     """Return the text, without its middle if it is too long: its end often names the cure."""
     if len(text) <= limit:
-        return text
+        return str(text)  # msgspec encodes no subclass of str
     tail = limit * 2 // 5
     return text[: limit - tail - len(_GAP)] + _GAP + text[-tail:]
 
@@ -53,7 +53,7 @@ class Bounded(msgspec.Struct, frozen=True):
             if isinstance(value, str):
                 if len(value) <= limit and type(value) is str:
                     continue
-                value = shortened(str(value), limit)  # msgspec encodes no subclass of str
+                value = shortened(value, limit)
             elif isinstance(value, dict):
                 value = {key: shortened(text, limit) for key, text in value.items()}
             else:

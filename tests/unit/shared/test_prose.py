@@ -8,6 +8,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
+from holdfast.codes import Code, Coded
 from holdfast.prose import MAX_REASON, Bounded, limits, shortened
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, PreflightReply, Refused
@@ -40,6 +41,12 @@ def test_a_long_text_reaches_its_reader_with_its_cure():
     assert reply.versions == {"web": refused.reason}
     assert refused.reason.startswith("it failed")
     assert refused.reason.endswith("; run `holdfast start ledger`")
+
+
+def test_a_coded_reason_can_be_sent_in_a_list_or_a_dictionary():
+    reason = Coded("the node is busy", Code.UNCHECKED)
+    reply = PreflightReply(unable=reason, obstacles=[reason], versions={"web": reason})
+    assert msgspec.json.decode(msgspec.json.encode(reply), type=PreflightReply) == reply
 
 
 def test_every_struct_with_prose_shortens_it():
