@@ -1,5 +1,6 @@
 """What a passive node finds out by itself, and what it says of it."""
 
+import dataclasses
 import os
 import socket
 
@@ -36,7 +37,7 @@ async def test_a_preflight_sees_that_a_job_has_just_been_corrected(tmp_path, mon
     job.parent.mkdir(parents=True)
     job.write_text("0 4 * * * root rsync -a --delete /srv/holdfast-test /backup\n")
     data = FilesystemResource(device="/dev/absent", mountpoint="/srv/holdfast-test")
-    made = replace(plan(data=data), moving=("/srv/holdfast-test",))
+    made = dataclasses.replace(plan(data=data), moving=("/srv/holdfast-test",))
     node = poller.Readiness(made, lambda: replace(stopped(made), phase="active"), lambda: None)
     await node.refresh()
     assert "/etc/cron.d/mirror" in node.jobs
