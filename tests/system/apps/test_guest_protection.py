@@ -219,8 +219,8 @@ def test_unprotect_leaves_it_running_on_images_with_its_present_data(site, erp):
     assert (len(erp.boots), erp.connections) == (2, 2)
     images = {target: f"{IMAGES}/erp-{target}.qcow2" for target in ("vda", "vdb", "vdc")}
     assert sources(alpha, "erp") == sources(alpha, "erp", "--inactive") == images
-    for host in alpha, beta:
-        assert not host.run("ls /etc/libvirt/hooks/qemu.d")
+    assert not alpha.run("ls /etc/libvirt/hooks/qemu.d")
+    assert "qemu.d/holdfast-erp" in beta.run("! virsh start erp 2>&1")
     alpha.run("virsh destroy erp; virsh start erp")
     site.until("it has booted", lambda: len(erp.boots) == 3)
     erp.writes("alpha")

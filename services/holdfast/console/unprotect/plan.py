@@ -277,8 +277,8 @@ def _of_others(plan: Plan) -> Iterator[str]:
         )
     if guest := plan.parts.guest:
         yield (
-            f"on {others}, {guest.domain} stays defined, without the hook and without autostart; "
-            "do not start it there, or remove it with `virsh undefine --nvram`"
+            f"on {others}, {guest.domain} stays defined, and a libvirt hook keeps it from "
+            "starting a second time"
         )
     for node in plan.down:
         yield f"{node} is down: it is released when it returns"

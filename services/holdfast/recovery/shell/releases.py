@@ -112,7 +112,7 @@ async def _release(resources: list[Resource]) -> None:
         if isinstance(one, FoldersResource):
             await asyncio.to_thread(_remove_mount_points, one)
         elif isinstance(one, VmResource):
-            Guard(one.domain).remove()
+            await asyncio.to_thread(Guard(one.domain).retire)
 
 
 def _remove_mount_points(folders: FoldersResource) -> None:

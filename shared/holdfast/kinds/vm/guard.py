@@ -15,7 +15,7 @@ from pathlib import Path
 
 from holdfast.kinds.base import Unable
 from holdfast.kinds.vm.virsh import virsh
-from holdfast.local import proctable
+from holdfast.local import absent, proctable
 from holdfast.local.files import replace_atomically, replace_durably
 
 HOOKS = Path("/etc/libvirt/hooks/qemu.d")
@@ -32,6 +32,14 @@ case $2 in prepare | start | started | restore | migrate) ;; *) exit 0 ;; esac
 echo "Holdfast protects $1, and its group does not run here: see holdfast status" >&2
 exit 1
 """
+_RETIRED = """\
+#!/bin/sh
+# Made by `holdfast unprotect`, which gave this domain to another host.
+[ "$1" = {domain} ] || exit 0
+case $2 in prepare | start | started | restore | migrate) ;; *) exit 0 ;; esac
+echo "Holdfast gave $1 to another host, where it may run. To run it here, delete $0" >&2
+exit 1
+"""
 _writing = threading.Lock()
 
 
@@ -39,7 +47,7 @@ class Guard:
     """The hook and the permit of one domain."""
 
     def __init__(self, domain: str) -> None:
-        self._hook = HOOKS / f"holdfast-{domain}"
+        self._domain, self._hook = domain, HOOKS / f"holdfast-{domain}"
         self._permit = MARKS / f"{domain}.permit"
         self._loaded = MARKS / f"{domain}.hooked"
         self._arrival = MARKS / f"{domain}.arrival"
@@ -49,7 +57,7 @@ class Guard:
     async def install(self) -> None:
         """Write the hook and have libvirt load it. Raises ActionFailed."""
         try:
-            await asyncio.to_thread(self._write)
+            await asyncio.to_thread(self._write, self._text)
             if not self._loaded.exists():
                 # libvirt looks for hooks at its start and on SIGHUP, which it only handles once
                 # it answers.
@@ -93,14 +101,20 @@ class Guard:
         for file in (self._hook, self._loaded, self._permit):
             file.unlink(missing_ok=True)
 
-    def _write(self) -> None:
+    def retire(self) -> None:
+        """Keep refusing a domain that now belongs to another host. Raises OSError."""
+        self.forbid()
+        if absent.exists(self._hook):
+            self._write(_RETIRED.format(domain=shlex.quote(self._domain)))
+
+    def _write(self, text: str) -> None:
         with _writing:
-            if os.access(self._hook, os.X_OK) and self._hook.read_bytes() == self._text.encode():
+            if os.access(self._hook, os.X_OK) and self._hook.read_bytes() == text.encode():
                 return
             self._loaded.unlink(missing_ok=True)
             HOOKS.mkdir(parents=True, exist_ok=True)
             # Executable only once it is whole: a broken hook keeps every domain from starting.
-            replace_durably(self._hook, self._text.encode(), mode=0o644)
+            replace_durably(self._hook, text.encode(), mode=0o644)
             with self._hook.open("rb") as file:
                 os.fchmod(file.fileno(), 0o755)
                 os.fsync(file.fileno())

@@ -119,7 +119,7 @@ def test_the_permit_of_an_arrival_admits_only_its_move(tmp_path, monkeypatch):
     monkeypatch.setattr(guard, "HOOKS", tmp_path)
     monkeypatch.setattr(guard, "MARKS", tmp_path)
     made = guard.Guard("erp")
-    made._write()
+    made._write(made._text)
 
     def allowed(xml):
         steps = ("migrate", "prepare", "start", "started", "restore")
@@ -134,6 +134,21 @@ def test_the_permit_of_an_arrival_admits_only_its_move(tmp_path, monkeypatch):
     made.forbid()
     assert allowed(b"<domain>\n<move>move-1</move>") == []
     assert not made.adopt("move-1")
+
+
+def test_a_guest_that_was_given_to_another_host_does_not_start_here(tmp_path, monkeypatch):
+    monkeypatch.setattr(guard, "HOOKS", tmp_path)
+    monkeypatch.setattr(guard, "MARKS", tmp_path)
+    made, hook = guard.Guard("my erp"), tmp_path / "holdfast-my erp"
+    made.retire()
+    assert not hook.exists(), "a node that never had the guest needs no hook"
+    made._write(made._text)
+    made.allow()
+    made.retire()
+    refused = subprocess.run([hook, "my erp", "prepare"], stderr=-1, timeout=60, check=False)
+    assert (refused.returncode, str(hook) in refused.stderr.decode()) == (1, True)
+    for call in ("crm", "prepare"), ("my erp", "reconnect"):
+        subprocess.run([hook, *call], timeout=60, check=True)
 
 
 def test_a_route_needs_a_live_group_its_nodes_and_tls(tmp_path):
