@@ -16,12 +16,13 @@ from xml.sax.saxutils import escape
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Progress, RunAction, RunsOn
-from holdfast.kinds.vm import definition, freeze_mark, guard, relay, states, transfer, tunnel
+from holdfast.kinds.vm import definition, freeze_mark, guard, hypervisor, relay, states, transfer, tunnel
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.qemu import Qemu
 from holdfast.kinds.vm.route import Route
 from holdfast.kinds.vm.states import State
 from holdfast.kinds.vm.tunnel import Tunnel
+from holdfast.kinds.vm.virsh import Domain
 from holdfast.local import child_log
 from holdfast.local.stopping import end
 from holdfast.timing import backoff
@@ -115,6 +116,9 @@ class Departure:
         if not state.running:
             cure = "`virsh resume` it, or move the group with `--offline`"
             raise ActionFailed(f"only a running guest is migrated, and it is {state}: {cure}")
+        # A move may begin without the answer of a preflight.
+        if why := await hypervisor.corrupts_migration(Domain(self._domain)):
+            raise ActionFailed(why)
         # The target's guard lets a domain start only if its XML names the move that it awaits.
         element = f"<move>{escape(self._action.move)}</move>"
         options = ("--live", "--uri", NAMESPACE, "--key", "holdfast", "--set", element)

@@ -9,8 +9,9 @@ from xml.etree.ElementTree import Element
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.vm import answers
 from holdfast.kinds.vm import definition as definitions
-from holdfast.kinds.vm.virsh import failure, virsh
+from holdfast.kinds.vm.virsh import Domain, failure, virsh
 from holdfast.wire.domains import LONGEST_PROCESSOR
 
 REMEMBER_FOR, MOST_REMEMBERED = 600.0, 16
@@ -115,3 +116,27 @@ async def processor_lacks(definition: Element, cpu: str) -> list[str]:
         f"this node's processor lacks what the guest has ({missing}): give the domain a "
         "<cpu> model that `virsh domcapabilities` calls usable on every node"
     ]
+
+
+async def corrupts_migration(domain: Domain) -> str:
+    """Explain why a running guest's QEMU could corrupt it in a migration. Raises ActionFailed.
+
+    Before 9.0, QEMU misses writes of an emulated processor to memory whose size is a multiple of
+    256 KiB. All sizes that libvirt chooses are such multiples.
+    """
+
+    async def query(what: str) -> object:
+        question = f'{{"execute":"query-{what}"}}'
+        return answers.returned(await domain.do("qemu-monitor-command", question))
+
+    if (await definitions.read(domain)).get("type") != "qemu":
+        return ""
+    version = await query("version")
+    if isinstance(version, dict) and answers.number(version.get("qemu"), "major") >= 9:
+        return ""
+    if answers.number(await query("memory-size-summary"), "base-memory") % (256 << 10):
+        return ""
+    return (
+        "QEMU before 9.0 can corrupt the memory of an emulated guest in a live migration: "
+        'give the domain type="kvm" or upgrade QEMU, and restart the guest'
+    )

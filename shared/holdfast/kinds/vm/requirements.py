@@ -93,7 +93,7 @@ async def unsendable(domain: Domain) -> str:
     if snapshots.strip():
         cure = "remove them with `virsh snapshot-delete`"
         return f"libvirt does not migrate a domain that has snapshots: {cure}"
-    return ""
+    return await hypervisor.corrupts_migration(domain)
 
 
 async def identity(definition: Element) -> tuple[bool, str]:

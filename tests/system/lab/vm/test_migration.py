@@ -27,7 +27,9 @@ ON_A_SHARE = """<disk type="file"><driver name="qemu" type="raw" cache="none"/>
 <source file="/run/share/disk.raw"/><target dev="vda" bus="virtio"/></disk>"""
 UEFI = """<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>
 <nvram template="/usr/share/OVMF/OVMF_VARS.fd">/var/lib/libvirt/qemu/nvram/erp.fd</nvram></os>"""
-NOISE = """<commandline xmlns="http://libvirt.org/schemas/domain/qemu/1.0"><arg value="-device"/>
+COMMANDLINE = '<commandline xmlns="http://libvirt.org/schemas/domain/qemu/1.0">'
+ODD_MEMORY = "-object memory-backend-ram,id=ram,size={0}K -M memory-backend=ram -m {0}K"
+NOISE = f"""{COMMANDLINE}<arg value="-device"/>
 <arg value="loader,file=/run/share/noise,addr=0x400000,force-raw=on"/></commandline></domain>"""
 TPM = '<tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm></devices>'
 
@@ -100,9 +102,15 @@ class Pair:
     def __init__(self, source, target, console, port):
         self.source, self.target, self.console, self.port = source, target, console, port
 
-    def define(self, change=lambda text: text):
+    def define(self, change=lambda text: text, *, odd_memory=True):
+        """The odd size avoids the defect for which an emulated guest is not migrated."""
         text = guest.domain("127.0.0.1").replace(f'"{guest.PORT}"', f'"{self.port}"')
         text = change(re.sub(r"(?s)<interface.*</interface>", "", text))
+        if odd_memory:
+            size = 1024 * int(re.search(r">(\d+)</memory>", text)[1]) - 8
+            words = (one.format(size) for one in ODD_MEMORY.split())
+            arguments = "".join(f'<arg value="{one}"/>' for one in words)
+            text = text.replace("</domain>", f"{COMMANDLINE}{arguments}</commandline></domain>")
         for host in (self.source, self.target):
             assert "defined" in host.shell("virsh define /dev/stdin", text)
 
@@ -191,6 +199,15 @@ def on_a_share(text):
 def filled(text):
     """With memory that takes a minute to send slowly."""
     return text.replace(">16<", ">64<").replace("</domain>", NOISE)
+
+
+def test_a_qemu_that_would_corrupt_the_guest_does_not_send_it(pair):
+    if int(re.search(r"QEMU (\d+)", pair.source.shell("virsh version | tail -2"))[1]) >= 9:
+        pytest.skip("this QEMU does not have the defect")
+    pair.define(odd_memory=False)
+    pair.boot()
+    pair.send()
+    pair.runs_on("QEMU before 9.0")
 
 
 @pytest.mark.parametrize("change", [str, on_a_share], ids=["volume", "share"])

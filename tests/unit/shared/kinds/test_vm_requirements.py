@@ -1,6 +1,7 @@
 """What a node lacks for a guest, and how definitions differ, as far as that needs no libvirt."""
 
 import contextlib
+import json
 import os
 import random
 
@@ -201,3 +202,19 @@ async def test_a_guest_is_not_started_on_the_file_of_a_copy(tmp_path, disk, refu
     defined = definition.parse(XML.format(FILE.format("", tmp_path / disk)))
     with pytest.raises(ActionFailed) if refused else contextlib.nullcontext():
         await VmKind(VmResource(domain="erp"), site)._refuse_unreplicated_disk(defined)
+
+
+@pytest.mark.parametrize(
+    ("type", "major", "kib", "refused"),
+    [("qemu", 8, 1024, True), ("qemu", 9, 1024, False), ("qemu", 7, 8, False), ("kvm", 7, 0, False)],
+)
+async def test_an_emulated_guest_of_an_old_qemu_is_not_sent(answering, type, major, kib, refused):
+    said = {
+        "domstate": "running (booted)",
+        "snapshot-list": "",
+        "dumpxml": f'<domain type="{type}"/>',
+        "query-version": json.dumps({"return": {"qemu": {"major": major}}}),
+        "query-memory": json.dumps({"return": {"base-memory": kib << 10}}),
+    }
+    answering(";; ".join(f"*{word}*) echo '{text}'; exit" for word, text in said.items()))
+    assert bool(await requirements.unsendable(virsh.Domain("erp"))) is refused
