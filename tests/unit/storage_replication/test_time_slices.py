@@ -103,6 +103,39 @@ def test_others_are_served_meanwhile_and_what_overlaps_waits() -> None:
     assert a[: SIZE // 2] == bytes(SIZE // 2 - SECTOR) + b"n" * SECTOR
 
 
+def test_a_write_waits_behind_two_pieces_of_a_trim_at_a_slow_replica() -> None:
+    """A replica is that slow while it saves the trimmed data for a snapshot or an export."""
+    world, leader = quiet()
+    all_active(world, leader)
+    replica, order = world.machines["b"].process, list[str]()
+    assert isinstance(replica, Replica)
+    replica.hold()
+    for start in 0, SIZE // 8:
+        leader.zero(start, SIZE // 8, True, False, lambda error: order.append(f"trim {error}"))
+    world.loop.run(world.loop.now + 0.1)
+    assert leader.replies.pending.bytes == 2 * PIECE
+    leader.write(SIZE // 4, b"w" * SECTOR, False, lambda _: order.append("write"))
+    world.loop.run(world.loop.now + 0.1)
+    assert leader.replies.pending.bytes == 2 * PIECE + SECTOR
+    replica.release()
+    world.loop.run(world.loop.now + 2.0)
+    assert order == ["write", "trim 0", "trim 0"]
+
+
+def test_a_trim_that_waits_for_a_replica_is_told_of_the_end() -> None:
+    world, leader = quiet()
+    all_active(world, leader)
+    replica, told = world.machines["b"].process, list[int]()
+    assert isinstance(replica, Replica)
+    replica.hold()
+    for start in range(0, SIZE, SIZE // 4):
+        leader.zero(start, SIZE // 4, True, False, told.append)
+    world.loop.run(world.loop.now + 0.1)
+    leader.close()
+    world.loop.run(world.loop.now + 1.0)
+    assert told == [errno.ESHUTDOWN] * 4
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_members_end_up_the_same_whatever_is_mixed(seed: int) -> None:

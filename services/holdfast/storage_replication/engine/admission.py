@@ -138,6 +138,36 @@ class HeldRequests:
             refused(error)
 
 
+class ZeroWindow:
+    """Limits the zeroing that the members have not answered yet to about `limit` bytes.
+
+    A member with a view first saves what a trim discards, and later writes wait behind that.
+    """
+
+    def __init__(self, limit: int) -> None:
+        self._limit, self._open = limit, 0
+        self._waiting: deque[Callable[[], None]] = deque()
+
+    def admits(self, again: Callable[[], None]) -> bool:
+        """Return whether a piece may be sent now. If not, `again` is called after an answer."""
+        if self._open < self._limit:
+            return True
+        self._waiting.append(again)
+        return False
+
+    def count(self, length: int, done: Done) -> Done:
+        """Count a piece as open until the returned function is called in place of `done`."""
+        self._open += length
+
+        def answered(error: int) -> None:
+            self._open -= length
+            while self._waiting and self._open < self._limit:
+                self._waiting.popleft()()
+            done(error)
+
+        return answered
+
+
 def all_done(parts: int, done: Done) -> Done:
     """Tells `done` once when all parts have ended, with the first error."""
     left, first = parts, 0
@@ -180,6 +210,7 @@ class Admission(NamedTuple):
 
     unapplied: UnappliedWrites
     held: HeldRequests
+    zeroing: ZeroWindow
     stream: Stream
     slices: TimeSlices
     now: Callable[[], float]
@@ -222,15 +253,17 @@ class QueuedWrite:
             admission.held.add(self._enter, self._refused)
         elif not admission.stream.disk.ready(self._at, length):
             admission.stream.prepare(self._at, length, partial(self._ready, began))
-        elif not self._late.piece or admission.slices.spend(length, self._enter):
-            self._apply(length, began)
+        elif not self._late.piece:
+            self._apply(length, began, self._piece_done)
+        elif admission.zeroing.admits(self._enter) and admission.slices.spend(length, self._enter):
+            self._apply(length, began, admission.zeroing.count(length, self._piece_done))
 
-    def _apply(self, length: int, began: float) -> None:
+    def _apply(self, length: int, began: float, done: Done) -> None:
         late, offset = self._late, self._at
         self._at, self._left = offset + length, self._left - 1
         behind = [] if self._left else self._admission.unapplied.leave(self._number)
         seq = late.apply(offset, length, began)
-        self._admission.applied(Applied(offset, length, late.fua, self._piece_done, began, seq))
+        self._admission.applied(Applied(offset, length, late.fua, done, began, seq))
         if self._left:
             self._enter()
         for then in behind:

@@ -11,6 +11,7 @@ from holdfast.storage_replication.engine.admission import (
     HeldRequests,
     QueuedWrite,
     UnappliedWrites,
+    ZeroWindow,
     all_done,
 )
 from holdfast.storage_replication.engine.checkpoints import Checkpoints
@@ -48,6 +49,7 @@ class Primary:
         self._admission = Admission(
             self._unapplied,
             self._held,
+            ZeroWindow(2 * ports.slices.most),
             self.stream,
             ports.slices,
             self.now,
