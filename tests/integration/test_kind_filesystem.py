@@ -223,6 +223,27 @@ def test_a_new_volume_gets_a_file_system_and_keeps_it(served: DataPath) -> None:
 
 
 @pytest.mark.slow
+def test_an_xfs_volume_mounts_beside_its_image(tmp_path: Path) -> None:
+    need_mounts("nbdfuse", "fusermount3", "nbdinfo", "mkfs.xfs")
+    if not supported("xfs"):
+        pytest.skip("the kernel has no xfs")
+    file, image, shown = (tmp_path / name for name in ("copy.raw", "image.raw", "image"))
+    file.touch()
+    os.truncate(file, 5 * SIZE)
+    run("mkfs.xfs", "-q", file)
+    run("cp", "--sparse=always", file, image)
+    shown.mkdir()
+    served = DataPath(tmp_path, file=file)
+    with running(served), cleared(tmp_path):
+        run("mount", "-o", "loop", image, shown)
+        it = of_volume(served, type="xfs")
+        it.ok("start")
+        run("umount", shown)
+        run("mount", "-o", "loop", image, shown)
+        it.ok("stop")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "type", ["xfs", "btrfs"]
 )  # ext4 needs CAP_SYS_RESOURCE: see tests/system/lab

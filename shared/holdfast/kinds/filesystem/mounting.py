@@ -178,16 +178,26 @@ def _replay(task: Task, type: str, device: str) -> None:
     """Have the kernel replay the log. If it cannot mount, the repair says what that means."""
     _announce(task, device)
     log(f"mounting {task.name} once, so that its log is replayed before the repair")
-    if not run("mount", "-t", type, "--", device, task.mountpoint)[0]:
+    options = [f"--options={one}" for one in _shared_uuid(task, type)]
+    if not run("mount", "-t", type, *options, "--", device, task.mountpoint)[0]:
         code, output = run("umount", "--", task.mountpoint)
         if code:
             raise Problem(f"{task.name} cannot be unmounted for its repair: {last(output)}")
+
+
+def _shared_uuid(task: Task, type: str) -> list[str]:
+    """Return the option that lets a replicated XFS mount beside an image of it.
+
+    Any other disk keeps the kernel's check, which refuses its mount over a second path.
+    """
+    return ["nouuid"] if type == "xfs" and task.volume and Disk(task).replicated else []
 
 
 def _mount(task: Task, type: str, device: str) -> None:
     options = [option for option in task.options.split(",") if option]
     if type.startswith("ext") and not any(option.startswith("errors=") for option in options):
         options.append("errors=remount-ro")
+    options += _shared_uuid(task, type)
     if type == BIND:
         options.append(BIND)
     command = ["mount"]
