@@ -70,7 +70,7 @@ class Restores:
 
     async def _find(self, group: str, name: str) -> Path:
         rt = self._rt
-        folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, group, name)
+        folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, rt.state, group, name)
         if folder is None:
             cure = "see `holdfast volume snapshot list`"
             raise HoldfastError(f"it has no snapshot {name} of {group}", place=rt.place, cure=cure)

@@ -68,7 +68,7 @@ class Keeper:
             if self._job is not None:
                 return
             try:
-                interrupted = await asyncio.to_thread(store.sweep, rt.cluster, rt.place)
+                interrupted = await asyncio.to_thread(store.sweep, rt.cluster, rt.place, rt.state)
             except OSError as error:
                 _log.error("an unfinished snapshot cannot be removed: %s", error)
                 return
@@ -97,7 +97,7 @@ class Keeper:
     async def _list(self, name: str, wanted: str) -> SnapshotsReply:
         rt, job = self._rt, self._job  # read first: a job that ends meanwhile must be listed
         group = group_meant(rt.cluster, name)
-        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place)
+        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place, rt.state)
         manifest = None
         if one := next((one for one in found if _key(one) == (group or name, wanted)), None):
             with contextlib.suppress(BadImage):
@@ -120,7 +120,7 @@ class Keeper:
         if self._job is not None:
             group, name = _key(self._job.snapshot)
             raise NotDone(f"it is making snapshot {name} of {group}", "wait for that, or delete it")
-        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place)
+        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place, rt.state)
         if _key(request) in map(_key, found):
             raise NotDone("a snapshot of that name exists", "choose another, or delete it")
         if len(found) >= MOST_SNAPSHOTS:
@@ -193,7 +193,7 @@ class Keeper:
             job.source.close()
             if not (await asyncio.wait([job.task], timeout=WAIT_FOR_DISK))[0]:
                 raise NotDone("it is cancelled, but its disk is slow", "see the list again later")
-        folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, *_key(request))
+        folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, rt.state, *_key(request))
         if folder is not None:
             retired = await asyncio.to_thread(store.retire, folder, incident)
             removal = asyncio.to_thread(shutil.rmtree, retired, ignore_errors=True)

@@ -5,6 +5,7 @@ is emptied. Functions that look at the disk block.
 """
 
 import contextlib
+import hashlib
 import os
 import re
 import shutil
@@ -27,6 +28,8 @@ from holdfast.structs import replace
 from holdfast.wire.images import Snapshot
 
 FOLDER = "holdfast-snapshots"
+LINKS = ".snapshot-folders"
+"""In the state folder, where the names without a dot are those of volumes."""
 UNFINISHED, DELETED = ".unfinished", ".deleted"
 _NAME = "([A-Za-z0-9][A-Za-z0-9_-]{0,63})"
 _KEPT = re.compile(rf"{_NAME}\.{_NAME}")
@@ -41,10 +44,21 @@ def home(cluster: ClusterFile, node: str, volume: str) -> Path:
     return (Path(COPIES) if Path("/dev") in copy.parents else copy.parent) / FOLDER / node
 
 
-def homes(cluster: ClusterFile, node: str) -> list[Path]:
-    """Every folder that may hold snapshots of the node."""
-    found = {home(cluster, node, volume) for volume in _copies(cluster, node)}
-    return sorted({one.resolve() for one in (*found, Path(COPIES, FOLDER, node))})
+def homes(cluster: ClusterFile, node: str, state: Path) -> list[Path]:
+    """Return every folder that may hold snapshots of the node.
+
+    The state folder keeps a link to each, so that snapshots are still found when their volume has
+    left the cluster file or has another path.
+    """
+    found = {home(cluster, node, volume).resolve() for volume in _copies(cluster, node)}
+    links = state / LINKS
+    known = {one.resolve() for one in links.glob("*")}
+    for folder in filter(os.path.isdir, found - known):
+        with contextlib.suppress(OSError):  # the next call tries again
+            links.mkdir(exist_ok=True)
+            (links / hashlib.sha256(bytes(folder)).hexdigest()).symlink_to(folder)
+            sync_folder(links)
+    return sorted({*found, *known, Path(COPIES, FOLDER, node).resolve()})
 
 
 def _copies(cluster: ClusterFile, node: str) -> dict[str, Path]:
@@ -52,22 +66,22 @@ def _copies(cluster: ClusterFile, node: str) -> dict[str, Path]:
     return {name: Path(one.members[node].path) for name, one in volumes if node in one.members}
 
 
-def find(cluster: ClusterFile, node: str, group: str, name: str) -> Path | None:
+def find(cluster: ClusterFile, node: str, state: Path, group: str, name: str) -> Path | None:
     """The folder of a complete snapshot, for `open_image`."""
-    folders = (folder / f"{group}.{name}" for folder in homes(cluster, node))
+    folders = (folder / f"{group}.{name}" for folder in homes(cluster, node, state))
     return next(filter(os.path.isdir, folders), None)
 
 
-def _folders(cluster: ClusterFile, node: str) -> Iterator[Path]:
-    for folder in homes(cluster, node):
+def _folders(cluster: ClusterFile, node: str, state: Path) -> Iterator[Path]:
+    for folder in homes(cluster, node, state):
         with contextlib.suppress(OSError):
             yield from sorted(filter(Path.is_dir, folder.iterdir()))
 
 
-def kept(cluster: ClusterFile, node: str) -> list[Snapshot]:
+def kept(cluster: ClusterFile, node: str, state: Path) -> list[Snapshot]:
     """The complete snapshots. Their data is not verified."""
     found = []
-    for folder in _folders(cluster, node):
+    for folder in _folders(cluster, node, state):
         if not (named := _KEPT.fullmatch(folder.name)):
             continue
         one = Snapshot(node=node, group=named[1], name=named[2], folder=str(folder))
@@ -155,11 +169,11 @@ def retire(folder: Path, incident: str) -> Path:
     return retired
 
 
-def sweep(cluster: ClusterFile, node: str) -> list[tuple[str, str, str]]:
+def sweep(cluster: ClusterFile, node: str, state: Path) -> list[tuple[str, str, str]]:
     """Remove what an earlier run left. Returns group, name and incident of each snapshot that was
     interrupted. No snapshot may be under way. Raises OSError."""
     interrupted = []
-    for folder in _folders(cluster, node):
+    for folder in _folders(cluster, node, state):
         if left := _LEFT.fullmatch(folder.name):
             shutil.rmtree(folder)
             if left[4] == UNFINISHED:
