@@ -235,6 +235,8 @@ class ProbeName(StrEnum):
         "A block device completes the requests that wait for it.")
     MULTIPATH = ("multipath-<map>", "storage", "monitor", _CAUSE,
         "A multipath device has no failed path.")
+    SAN = ("san-<volume>", "application", "monitor", _LATENT,
+        "iSCSI and multipath fail the I/O to a lost SAN disk in time, and new paths get its key.")
     SPACE = ("space-<mount>", "storage", "monitor", _SPACE,
         "A mounted file system has enough free space and inodes.")
     PRESSURE = ("pressure-<resource>", "host_os", "monitor", _BUSY,
@@ -300,7 +302,7 @@ class ProbeName(StrEnum):
     FILES = ("files", "application", "monitor failover_decider", _LATENT,
         "The place has its keys and its Python, and Holdfast's folders take new files.")
     REBOOT = ("reboot", "application", "monitor failover_decider", _LATENT,
-        "An installed place's units are enabled, and its votes and records are on a local disk.")
+        "An installed place's units are whole and enabled, and its votes are on a local disk.")
     CLOCK = ("clock", "application", "failover_decider", _LATENT,
         "A voter's clock is within five minutes of the others', as signed requests need.")
     OPERATORS = ("operators", "application", "failover_decider", _LATENT,

@@ -12,6 +12,8 @@ NAME = "iqn.2026-12.org.example:lun0"
 DISK = "/dev/disk/by-id/wwn-lab"
 """udev would make such a link of its own."""
 MIB = 32
+LONGEST_PATIENCE = 60
+"""Seconds. With more, as by default, `holdfast status` fails."""
 _TARGET = f"""
 set -e
 mkdir -p /etc/target/pr
@@ -76,6 +78,7 @@ def share(target: Machine, mib: int = MIB) -> None:
 def log_in(initiator: Machine, target: Machine) -> None:
     """It is there as DISK when this returns."""
     initiator.run(_LOGIN.format(address=target.address(SAN)))
+    patience(initiator, LONGEST_PATIENCE)
 
 
 def mend(initiator: Machine) -> None:

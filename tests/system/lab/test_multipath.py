@@ -1,5 +1,7 @@
 """The driver `san` below udev and multipathd: partitions that are mapped, and paths that return."""
 
+import shlex
+
 import pytest
 
 from tests.system.lab import shared_disk
@@ -75,6 +77,36 @@ def world(tmp_path_factory):
         log_in(host, target, SAN)
         until(host, f"[ -e {PART} ]")
         yield host, target
+
+
+def test_the_monitor_names_settings_that_would_defeat_a_move(world):
+    host, _ = world
+    code = (
+        "from holdfast.monitor.shell.probes.san import inspect\n"
+        f"for one in inspect(dict(lun={DISK!r}, elsewhere='/dev/absent')):\n"
+        "    print(one.state.value, one.reason)"
+    )
+
+    def finding(config, patience=1):
+        host.run(f"echo '{config}' >/etc/multipath.conf; multipathd reconfigure")
+        until(host, "multipathd show daemon | grep -q idle")
+        shared_disk.patience(host, patience)
+        (line,) = host.run(f"{BIN}/python -c {shlex.quote(code)}", within=120).splitlines()
+        return line
+
+    def retrying(value):
+        return CONFIG.replace("prio const", f"prio const\nno_path_retry {value}")
+
+    for config, patience, remedy in (
+        (retrying("queue"), 1, "no_path_retry"),
+        (retrying(300), 1, "no_path_retry"),
+        (CONFIG.replace("reservation_key file", ""), 1, "reservation_key"),
+        (CONFIG, 120, "replacement_timeout"),
+    ):
+        line = finding(config, patience)
+        assert (line.split()[0], remedy in line) == ("degraded", True), line
+    for config in retrying(5), CONFIG:
+        assert finding(config).startswith("ok ")
 
 
 def test_a_disk_with_partitions_is_taken_and_no_write_fails_when_a_path_returns(world):

@@ -48,7 +48,7 @@ def test_an_owner_that_alone_loses_the_disk_hands_over(shop: Shop) -> None:
 def test_a_storage_that_nobody_reaches_moves_nothing_and_is_told_once(shop: Shop) -> None:
     owner, other = shop.settled()
     for one in (owner, other):
-        shared_disk.patience(one, 120)
+        shared_disk.patience(one, shared_disk.LONGEST_PATIENCE)
     refused = shop.refusals()
     shop.storage.unplug(*shared_disk.NETWORKS)
     try:

@@ -258,7 +258,7 @@ def path_fails(site):
     yield Injected("pages", watch=10)
     site.owner.plug_in(SAN, OTHER_SAN)
     shared_disk.mend(site.owner)
-    shared_disk.patience(site.owner, 120)
+    shared_disk.patience(site.owner, shared_disk.LONGEST_PATIENCE)
 
 
 INJECTIONS = {

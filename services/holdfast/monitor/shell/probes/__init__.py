@@ -19,6 +19,7 @@ from holdfast.monitor.shell.probes import (
     network,
     pressure,
     providers,
+    san,
     service_certificates,
     space,
 )
@@ -81,6 +82,7 @@ def _host_probes(current: Callable[[], Current], node: str, state: Path) -> list
         # Storage
         HungIoProbe(node, current),
         multipath.probe(node, interval),
+        *san.probes(node, cluster),
         space.probe(node, current, state),
         *disk.probes(node, cluster, state),
         # Network
