@@ -13,6 +13,7 @@ _OF_A_PLACE = ("holdfast-bus", "holdfast@failover_decider")
 _OF_A_HOST = ("holdfast@storage_replication", "holdfast@monitor", "holdfast@recovery")
 _VOLATILE, _REMOTE = ("tmpfs", "ramfs"), ("nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.sshfs")
 _LINK_FOLDERS = ("etc/systemd/system", "etc/systemd/system/multi-user.target.wants")
+_UNIT_FOLDERS = ("etc/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system")
 
 
 def needed_units(*, host: bool) -> list[str]:
@@ -62,7 +63,18 @@ class RebootCheck:
             self._problem = ": ".join(found or ())
             # If systemctl has failed, it is asked again the next time.
             self._basis = basis if all(map(units.get, wanted)) else None
-        return self._problem
+        return self._problem or (self._missing_drop_in() if host else "")
+
+    def _missing_drop_in(self) -> str:
+        """Name a unit with which systemd would also end workloads or data paths."""
+        for unit in "holdfast@recovery", "holdfast@storage_replication":
+            folders = (self._root / folder / f"{unit}.service.d" for folder in _UNIT_FOLDERS)
+            if not any(os.path.exists(folder / "workloads.conf") for folder in folders):
+                return (
+                    f"a restart of {unit} would end what it has started: install the folder "
+                    f"{unit}.service.d as `holdfast manual manual-setup` says"
+                )
+        return ""
 
     def _links_changed_at(self) -> list[int]:
         times = []

@@ -204,6 +204,9 @@ def test_units_that_are_not_enabled_are_found(tmp_path, monkeypatch):
     assert RebootCheck(tmp_path / "of-up", tmp_path).problem(host=True, notifies=True) == ""
     after("enable", "holdfast@recovery")
     assert probe.problem(host=True, notifies=False) == ""
+    next(tmp_path.glob("**/holdfast@storage_replication.service.d/workloads.conf")).unlink()
+    assert "holdfast@storage_replication.service.d" in probe.problem(host=True, notifies=False)
+    assert probe.problem(host=False, notifies=False) == ""
     after("mask", "holdfast@recovery")
     assert "`systemctl unmask`" in probe.problem(host=True, notifies=False)
     monkeypatch.delenv("INVOCATION_ID")
