@@ -8,7 +8,11 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.terminal import Console, print_json, report
 from holdfast.client.volumes import serving
 from holdfast.kinds.volume.attaching import attach as attaching
-from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore
+from holdfast.kinds.volume.attaching.attachments import (
+    AttachError,
+    AttachmentStore,
+    of_file_systems,
+)
 from holdfast.wire.volumes import VolumeStatus
 
 
@@ -24,7 +28,8 @@ async def attach(
     """Attach a volume as a disk on the host where its group runs, and print its path.
 
     The disk is a block device if you are root and the host has the nbd driver and nbd-client.
-    Otherwise it is a file that FUSE provides. Repeating the command prints the same path.
+    Otherwise it is a file that FUSE provides. Repeating the command prints the same path. A volume
+    that its group has mounted is refused.
 
     The command exits with 0 if the volume is attached. If the host supports neither method, it
     prints only the URI and exits with 1.
@@ -47,8 +52,15 @@ async def attach(
     address = uri_of(found)
     if uri:
         return _print(Outcome(volume=volume, how="uri", uri=address), json=json)
+    if any(one.identity == identity for one in of_file_systems(volume)):
+        raise AttachError(
+            "its group has it mounted, and a second mount would damage the file system",
+            place=f"volume {volume}",
+            cure="use its mount point, or an image from `holdfast volume snapshot create`",
+        )
     store = AttachmentStore(at)
     with store.locked(volume):
+        store.announce()
         pulse, before = found.pulse, store.read(volume)
         done = attaching.attach(store, volume, pulse.export, pulse.socket, identity)
     if done is not None:

@@ -1,6 +1,7 @@
 """Stores each attachment of this host in a small file, so that `detach` undoes exactly that."""
 
 import fcntl
+import hashlib
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +16,8 @@ from holdfast.local.files import replace_atomically
 
 HOST_WIDE = Path("/run/holdfast/volumes")
 """Gone after a boot, as are the attachments."""
+ELSEWHERE = HOST_WIDE.with_name("attached-at")
+"""Has a link to each other folder in which root has attached a volume."""
 
 
 class AttachError(HoldfastError):
@@ -68,6 +71,18 @@ class AttachmentStore:
         finally:
             os.close(descriptor)
 
+    def announce(self) -> None:
+        """Let a flush find the attachments of a folder that root has chosen. Raises AttachError."""
+        if os.geteuid() != 0 or self.folder == HOST_WIDE:
+            return
+        link = ELSEWHERE / hashlib.sha256(bytes(self.folder)).hexdigest()
+        try:
+            ELSEWHERE.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with suppress(FileExistsError):
+                link.symlink_to(self.folder)
+        except OSError as error:
+            raise _unwritable(link, error) from error
+
     def file_of(self, volume: str) -> Path:
         """Where FUSE shows it."""
         return self.folder / volume
@@ -117,12 +132,22 @@ def attached_at() -> dict[str, int]:
 
 
 def of_volume(volume: str) -> Iterator[Attachment]:
-    """Yield the attachments of a volume in this user's usual places. Raises OSError."""
-    folders = [HOST_WIDE, *absent.glob(HOST_WIDE.parent, "filesystems/*")]
+    """Yield this user's attachments of a volume. Raises OSError."""
     if os.geteuid() != 0:
-        folders = [Path(f"/run/user/{os.geteuid()}/holdfast/volumes")]
+        yield from _noted(volume, [Path(f"/run/user/{os.geteuid()}/holdfast/volumes")])
+    else:
+        yield from _noted(volume, [HOST_WIDE, *absent.glob(ELSEWHERE, "*")])
+        yield from of_file_systems(volume)
+
+
+def of_file_systems(volume: str) -> Iterator[Attachment]:
+    """Yield the attachments that `filesystem` resources have of a volume. Raises OSError."""
+    return _noted(volume, absent.glob(HOST_WIDE.parent, "filesystems/*"))
+
+
+def _noted(volume: str, folders: list[Path]) -> Iterator[Attachment]:
     for folder in folders:
-        with absent.may_be_absent(), suppress(msgspec.DecodeError):
+        with absent.may_be_absent(or_forbidden=True), suppress(msgspec.DecodeError):
             yield msgspec.json.decode((folder / f".{volume}.json").read_bytes(), type=Attachment)
 
 
