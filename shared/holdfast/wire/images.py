@@ -4,7 +4,7 @@ A service of an earlier version does not reply. Sizes in bytes.
 """
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
 
@@ -129,6 +129,18 @@ class FlushReply(Message, frozen=True, kw_only=True, tag="flush_reply"):
     """Without a `problem`, the volumes have acknowledged all writes from before the request."""
 
     problem: FlushProblem = ""
+    flushed: bool | None = False
+    """As in a manifest."""
+
+
+FLUSHED = FlushReply(flushed=True)
+
+
+def combine_flushes(parts: Sequence[FlushReply]) -> FlushReply:
+    """Return the worst result of several flushes, with all their problems."""
+    flushed = min((one.flushed for one in parts), key=[False, None, True].index, default=True)
+    problem = "; ".join(one.problem for one in parts if one.problem)
+    return FlushReply(problem=problem, flushed=flushed)
 
 
 # --- on EXPORT_SOCKET: a line of JSON each, in this order --------------------------------------

@@ -36,17 +36,17 @@ class CachingCluster(VolumeCluster):
         with (folder / "cluster.toml").open("a") as config:
             config.write(text)
 
-    async def shell(self, script):
+    async def shell(self, script, expected=0):
         """Run a script in the cluster's folder, with `holdfast` as a function."""
         *program, option, state = self.holdfast()
         own = f'holdfast() {{ {shlex.join(program)} "$@" {option} {state}; }}; cd {self.folder}\n'
         code, said = await run(["bash", "-ec", own + script], timeout=3 * FLUSH_WITHIN)
-        assert code == 0, said
+        assert code == expected, said
         return said
 
-    async def image(self, command):
+    async def image(self, command, expected=0):
         """Return the JSON of `holdfast volume COMMAND`, and whether it warned."""
-        result = await self.shell(f"holdfast volume {command} --json 2>warnings")
+        result = await self.shell(f"holdfast volume {command} --json 2>warnings", expected)
         return json.loads(result), "warning" in (self.folder / "warnings").read_text()
 
     @contextlib.asynccontextmanager
@@ -57,7 +57,7 @@ class CachingCluster(VolumeCluster):
         """
         try:
             await self.shell(
-                f"disk=$(holdfast volume attach {BY_HAND}); mkfs.ext4 -qF $disk\n"
+                f"disk=$(holdfast volume attach {BY_HAND} --at shelf); mkfs.ext4 -qF $disk\n"
                 "mkdir outer inner; mount -o loop $disk outer\n"
                 "mkfs.ext4 -qF outer/image 16M; mount -o loop outer/image inner"
             )
@@ -67,7 +67,8 @@ class CachingCluster(VolumeCluster):
             await self.shell(
                 "set +e; fsfreeze --unfreeze outer; sync -f inner\n"
                 "for point in inner outer; do umount $point; rmdir $point; sleep 1; done\n"
-                f"for try in 1 2 3; do holdfast volume detach {BY_HAND} && break; sleep 1; done\n"
+                f"for try in 1 2 3; do holdfast volume detach {BY_HAND} --at shelf && break\n"
+                "sleep 1; done\n"
                 f"holdfast stop {GROUP}"
             )
 
@@ -93,6 +94,7 @@ async def test_an_image_has_the_last_writes_or_says_that_it_may_not(folder):
     async with running(CachingCluster(folder)) as cluster:
         await cluster.in_sync()
         owner = await cluster.owner()
+        await cluster.shell(f"holdfast volume attach {MOUNTED}", 2)
         async with cluster.mounted_by_hand():
             await last_writes_are_there(cluster, owner)
             await a_flush_hangs(cluster)
@@ -121,8 +123,8 @@ async def a_flush_hangs(cluster):
     await cluster.shell("fsfreeze --freeze outer; seq 20000 >inner/third")
     async with cluster.observed():
         results = await asyncio.gather(
-            cluster.image(f"snapshot create {GROUP} late"),
-            cluster.shell(f"holdfast volume export {GROUP} late.tar --json 2>export-warnings"),
+            cluster.image(f"snapshot create {GROUP} late", 1),
+            cluster.shell(f"holdfast volume export {GROUP} late.tar --json 2>export-warnings", 1),
         )
     (made, warned), exported = results[0], json.loads(results[1])
     assert (made["flushed"], exported["flushed"], warned) == (False, False, True)

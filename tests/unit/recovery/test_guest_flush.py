@@ -8,6 +8,7 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm import freeze_mark, guard
 from holdfast.kinds.vm.states import State
 from holdfast.recovery.shell.flushes import guests
+from holdfast.wire.images import FLUSHED, FlushReply, combine_flushes
 from tests.support.guest_agent import RelayedDomain, WindowsAgent
 from tests.support.waiting import until
 
@@ -28,7 +29,9 @@ class Guest(RelayedDomain):
         return await super().do(command, *options)
 
     async def flush(self, *, migrating=False):
-        return await self.flusher.flush(self.name, 10, lambda: migrating)
+        reply = await self.flusher.flush(self.name, 10, lambda: migrating)
+        assert bool(reply.problem) != bool(reply.flushed)
+        return reply.flushed
 
     async def released(self):
         await until(lambda: not freeze_mark.marked_domains(), within=10, what="the mark is gone")
@@ -48,14 +51,14 @@ async def guest(tmp_path_factory, monkeypatch):
 
 
 async def test_each_request_has_a_freeze_of_its_own_and_a_thaw(guest):
-    assert await asyncio.gather(guest.flush(), guest.flush()) == ["", ""]
+    assert await asyncio.gather(guest.flush(), guest.flush()) == [True, True]
     await guest.released()
     assert [one for one in guest.agent.asked if one in (FREEZE, THAW)] == [FREEZE, THAW] * 2
 
 
 async def test_the_freeze_of_another_program_is_left_alone(guest):
     guest.agent.frozen = True
-    assert await guest.flush() == ""
+    assert await guest.flush()
     assert guest.agent.asked == ["guest-fsfreeze-status"]
 
 
@@ -65,18 +68,37 @@ async def test_a_guest_that_could_not_be_thawed_is_not_frozen(guest, obstacle, m
     guest.agent.blocked = {THAW} if obstacle == "no thaw" else set()
     if obstacle == "no mark":
         monkeypatch.setattr(guard, "MARKS", guard.MARKS / "s")
-    assert await guest.flush(migrating=obstacle == "migration")
+    expected = None if obstacle in ("no agent", "no thaw") else False
+    assert await guest.flush(migrating=obstacle == "migration") is expected
     assert FREEZE not in guest.agent.asked
+
+
+@pytest.mark.parametrize(
+    ("error", "flushed"), [("QEMU guest agent is not connected", None), ("timed out", False)]
+)
+async def test_only_an_agent_that_runs_can_fail(guest, error, flushed, monkeypatch):
+    async def fail(*_, **__):
+        raise ActionFailed(f"Guest agent is not responding: {error}")
+
+    monkeypatch.setattr(guest, "do", fail)
+    assert await guest.flush() is flushed
+
+
+def test_a_failure_outweighs_a_missing_agent():
+    no_agent, failed = FlushReply(problem="a", flushed=None), FlushReply(problem="b")
+    assert combine_flushes([]) == FLUSHED
+    assert combine_flushes([FLUSHED, no_agent]) == no_agent
+    assert combine_flushes([no_agent, failed, FLUSHED]) == FlushReply(problem="a; b", flushed=False)
 
 
 async def test_a_guest_that_is_off_needs_no_flush(guest):
     guest.seen = State("shut off", "shutdown")
-    assert await guest.flush() == ""
+    assert await guest.flush()
 
 
 async def test_a_freeze_that_overtakes_the_first_thaw_is_undone(guest, monkeypatch):
     guest.slow = True
-    assert await guest.flush()
+    assert await guest.flush() is False
     await until(lambda: THAW in guest.agent.asked, within=10, what="the first thaw")
     guest.agent.frozen = True
     monkeypatch.setattr(guests, "LATE_FREEZE", 0.0)

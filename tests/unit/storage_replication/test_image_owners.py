@@ -20,4 +20,4 @@ async def test_silence_is_a_problem_unless_the_group_is_heard_to_be_stopped(
     monkeypatch.setattr(owners, "PAUSES", (0.0,))
     asking = owners.Owners(SimpleNamespace(bus=Bus([], name="unconnected")), {}.get)
     monkeypatch.setattr(asking, "heard_copies", heard_copies)
-    assert (await asking.flush("alpha", "shop", ["orders"]) == "") == flushed
+    assert (await asking.flush("alpha", "shop", ["orders"])).flushed is flushed

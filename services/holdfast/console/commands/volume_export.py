@@ -40,11 +40,10 @@ async def export(
     """Write the current content of a group's volumes to a tar archive while the group runs.
 
     Run the command as root on a node whose copies are in sync. It needs no key. The group's file
-    systems and guests are flushed first. If that fails or takes too long, the archive is written
-    with a warning.
+    systems and guests are flushed first.
 
-    The command exits with 0 if the archive is complete. Otherwise it exits with 2 and leaves no
-    file.
+    The command exits with 0 if the archive is complete, and 1 if it is complete but the flush has
+    failed or taken too long. Otherwise it exits with 2 and leaves no file.
 
     Parameters
     ----------
@@ -81,10 +80,9 @@ async def export(
                 path for path, one in asked.items() if one.node == one.suitable[0]
             ] or sockets
         async with _connected(sockets[0]) as service:
-            await _export(service, group, output, json=json)
+            return await _export(service, group, output, json=json)
     finally:
         output.discard()
-    return 0
 
 
 async def _sockets(which: Which, group: str) -> list[Path]:
@@ -164,7 +162,7 @@ def _refusal(answer: ExportBegun) -> NoImage:
     return NoImage(answer.problem, place=answer.node, cure=answer.cure)
 
 
-async def _export(service: _Service, group: str, output: Output, *, json: bool) -> None:
+async def _export(service: _Service, group: str, output: Output, *, json: bool) -> int:
     begun = await service.ask(BeginExport(name=group[:200]), ExportBegun)
     if (manifest := begun.manifest) is None:
         raise _refusal(begun)
@@ -198,6 +196,7 @@ async def _export(service: _Service, group: str, output: Output, *, json: bool) 
     warn(
         f"exported {manifest.group} as of {cut} from {begun.node} to {output.name}: {size(written)}"
     )
+    return 1 if manifest.flushed is False else 0
 
 
 async def _copy(source: Source, output: Output, keep_free: dict[int, int]) -> int:

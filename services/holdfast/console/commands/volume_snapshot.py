@@ -36,11 +36,11 @@ async def create(
 ) -> int:
     """Take a snapshot of all volumes of a group while the group runs.
 
-    The group's file systems and guests are flushed first. If that fails or takes too long, the
-    snapshot is taken with a warning. Ctrl-C only stops the waiting. Use `delete` to cancel the
-    snapshot.
+    The group's file systems and guests are flushed first. Ctrl-C only stops the waiting. Use
+    `delete` to cancel the snapshot.
 
-    The command exits with 0 if the snapshot is complete, and 2 after a refusal or an error.
+    The command exits with 0 if the snapshot is complete, 1 if it is kept but the flush has failed
+    or taken too long, and 2 after a refusal or an error.
 
     Parameters
     ----------
@@ -73,7 +73,7 @@ async def create(
         print_json(made, done=True, changed=True)
     else:
         report(kept)
-    return 0
+    return 1 if made.flushed is False else 0
 
 
 @app.command(name="list")
@@ -154,7 +154,7 @@ def _name_silent(found: snapshots.Survey) -> None:
 def _table(found: list[Snapshot]) -> Table:
     table = Table("group", "snapshot", "node", "cut at", "on disk", "state", box=None)
     for one in found:
-        state = one.problem or ("not flushed" if one.flushed is False else "complete")
+        state = one.problem or ("not flushed" if one.flush_problem else "complete")
         stored = size(one.stored)
         if one.to_read is not None:
             state, stored = f"being made: {100 * one.stored // (one.to_read or 1)} %", ""

@@ -26,6 +26,10 @@ class Silent(ActionFailed):
     """The agent does not answer now, as while the guest boots."""
 
 
+class Closed(Silent):
+    """No agent runs in the guest, although the domain has a channel for one."""
+
+
 class Refused(ActionFailed):
     """The guest has no agent, or the agent does not do what was asked."""
 
@@ -151,14 +155,15 @@ def parse(text: str, shape: type[T]) -> T:
 
 
 def _classified(command: str, message: str) -> ActionFailed:
-    match answers.agent_of_error(message):
+    match outcome := answers.agent_of_error(message):
         case answers.Agent.ANSWERS:
             why = message.partition(answers.REFUSED)[2].partition(": ")[2]
             return Refused(f"the guest agent refuses {command}: {printable(why)}")
         case answers.Agent.ABSENT:
             return Refused("the domain has no channel org.qemu.guest_agent.0 for a guest agent")
         case _:
-            return Silent(f"the guest agent does not answer ({printable(message)})")
+            failure = Closed if outcome is answers.Agent.CLOSED else Silent
+            return failure(f"the guest agent does not answer ({printable(message)})")
 
 
 def _decoded(data: str) -> str:

@@ -16,7 +16,16 @@ from xml.sax.saxutils import escape
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Progress, RunAction, RunsOn
-from holdfast.kinds.vm import definition, freeze_mark, guard, hypervisor, relay, states, transfer, tunnel
+from holdfast.kinds.vm import (
+    definition,
+    freeze_mark,
+    guard,
+    hypervisor,
+    relay,
+    states,
+    transfer,
+    tunnel,
+)
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.qemu import Qemu
 from holdfast.kinds.vm.route import Route

@@ -206,7 +206,12 @@ async def test_a_guest_is_not_started_on_the_file_of_a_copy(tmp_path, disk, refu
 
 @pytest.mark.parametrize(
     ("type", "major", "kib", "refused"),
-    [("qemu", 8, 1024, True), ("qemu", 9, 1024, False), ("qemu", 7, 8, False), ("kvm", 7, 0, False)],
+    [
+        ("qemu", 8, 1024, True),
+        ("qemu", 9, 1024, False),
+        ("qemu", 7, 8, False),
+        ("kvm", 7, 0, False),
+    ],
 )
 async def test_an_emulated_guest_of_an_old_qemu_is_not_sent(answering, type, major, kib, refused):
     said = {

@@ -12,11 +12,12 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from holdfast.kinds.base import ActionFailed, Unable
-from holdfast.kinds.guest_service.agent import Agent, Refused
+from holdfast.kinds.guest_service.agent import Agent, Closed, Refused
 from holdfast.kinds.vm import freeze_mark
 from holdfast.kinds.vm.virsh import Domain
 from holdfast.local.stopping import end
 from holdfast.timing import backoff
+from holdfast.wire.images import FLUSHED, FlushReply
 
 Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
 FREEZE_WITHIN = 30
@@ -26,7 +27,6 @@ LATE_FREEZE = 45.0
 command for up to 30 s, also if its sender has died."""
 FIRST_PAUSE, LONGEST_PAUSE = 0.25, 2.0
 END_WITHIN = 3.0
-NO_AGENT = "has no agent that answers and allows fsfreeze: run qemu-guest-agent in it"
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -49,9 +49,9 @@ class Guests:
             await asyncio.wait(self._tasks.values(), timeout=END_WITHIN)
             await end(*self._tasks.values())
 
-    async def flush(self, name: str, within: float, migrating: Callable[[], bool]) -> str:
-        """Return why the guest is not flushed within that many seconds, or "" if it is."""
-        result: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+    async def flush(self, name: str, within: float, migrating: Callable[[], bool]) -> FlushReply:
+        """Flush the guest, and return the result within that many seconds."""
+        result: asyncio.Future[FlushReply] = asyncio.get_running_loop().create_future()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within):
                 # An earlier freeze has missed the latest writes.
@@ -60,28 +60,38 @@ class Guests:
                 work = _freeze_and_thaw(self._domain(name), migrating, result.set_result)
                 self._tasks[name] = self._spawn(work, f"flush of {name}")
                 await asyncio.wait([result])
-        problem = result.result() if result.done() else f"was not flushed within {within:g} s"
-        return problem and f"guest {name} {problem}"
+        if result.done():
+            return result.result()
+        return FlushReply(problem=f"guest {name} was not flushed within {within:g} s")
 
 
 async def _freeze_and_thaw(
-    domain: Domain, migrating: Callable[[], bool], report: Callable[[str], None]
+    domain: Domain, migrating: Callable[[], bool], report: Callable[[FlushReply], None]
 ) -> None:
+    def fail(why: str) -> None:
+        report(FlushReply(problem=f"guest {domain.name} {why}"))
+
     agent = Agent(domain)
+    lack = f"guest {domain.name} has no agent that allows fsfreeze: run qemu-guest-agent in it"
+    no_agent = FlushReply(problem=lack, flushed=None)
     try:
         if await agent.frozen():
-            return report("")  # another program has flushed it, and will thaw it
+            return report(FLUSHED)  # another program has flushed it, and will thaw it
         if not await agent.freezes():
-            return report(NO_AGENT)
-    except ActionFailed:
-        return report("" if await _is_off(domain) else NO_AGENT)
+            return report(no_agent)
+    except ActionFailed as error:
+        if await _is_off(domain):
+            return report(FLUSHED)
+        if isinstance(error, Closed | Refused):
+            return report(no_agent)
+        return fail("is paused, or its agent does not answer")
     # Nothing is awaited between this question and the mark, which keeps a migration from beginning.
     if migrating():
-        return report("is being migrated")
+        return fail("is being migrated")
     try:
         freeze_mark.put(domain.name)
     except OSError as error:
-        return report(f"cannot be frozen safely: {error}")
+        return fail(f"cannot be frozen safely: {error}")
     answered = True
     try:
         await agent.freeze(FREEZE_WITHIN)
@@ -89,9 +99,9 @@ async def _freeze_and_thaw(
         _log.warning("guest %s is not flushed: %s", domain.name, error)
         answered = isinstance(error, Refused)
         late = f"was not flushed within {FREEZE_WITHIN} s, or its agent was lost"
-        report("refused the flush: see the log of its guest agent" if answered else late)
+        fail("refused the flush: see the log of its guest agent" if answered else late)
     else:
-        report("")
+        report(FLUSHED)
     return await _thaw(domain, answered=answered)
 
 

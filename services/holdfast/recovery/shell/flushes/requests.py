@@ -16,7 +16,7 @@ from holdfast.local.environment import clean_environment
 from holdfast.recovery.shell.flushes.guests import FREEZE_WITHIN, Guests
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.service import Runtime
-from holdfast.wire.images import FLUSH_WITHIN, FlushReply, FlushRequest
+from holdfast.wire.images import FLUSH_WITHIN, FLUSHED, FlushReply, FlushRequest, combine_flushes
 
 PROGRAM = (sys.executable, "-I", "-m", "holdfast.kinds.filesystem.flushing")
 
@@ -35,16 +35,16 @@ class Flushes:
         """Answer within FLUSH_WITHIN. A flush that takes longer goes on in the kernel."""
         actor = self._actors.get(request.group)
         if actor is None or actor.state.all_stopped():
-            return FlushReply()
+            return FLUSHED
         deadline = monotonic() + FLUSH_WITHIN
         guests = [
             self.guests.flush(one.domain, FREEZE_WITHIN, lambda: _migrates(actor))
             for one in actor.plan.resources.values()
             if isinstance(one, VmResource)
         ]
-        problems = await asyncio.gather(*guests)
-        problems.insert(0, await self._flush_host(request.group, deadline))
-        return FlushReply(problem="; ".join(filter(None, problems)))
+        of_guests = await asyncio.gather(*guests)
+        problem = await self._flush_host(request.group, deadline)
+        return combine_flushes([FlushReply(problem=problem, flushed=not problem), *of_guests])
 
     async def _flush_host(self, group: str, deadline: float) -> str:
         place, sockets = self._rt.place, self._sockets()

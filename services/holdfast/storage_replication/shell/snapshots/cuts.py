@@ -10,13 +10,12 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData
-from holdfast.events.fields import MAX_FLUSH_PROBLEM, group_entity
+from holdfast.events.fields import group_entity
 from holdfast.ids import uuid7
 from holdfast.local.volume_image.image import Manifest, VolumeInfo
-from holdfast.prose import shortened
 from holdfast.service import Runtime
 from holdfast.storage_replication.shell.snapshots.owners import Owners
-from holdfast.wire.images import SnapshotsReply
+from holdfast.wire.images import FlushReply, SnapshotsReply, combine_flushes
 from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsReply, ViewsRequest
 from holdfast.wire.volumes import VolumePulse
 
@@ -88,13 +87,13 @@ class Cuts:
         volumes = volumes_of(cluster, group)
         request = OpenViews(id=cut, volumes=volumes, operator="")
         owners = self.owners.of(volumes)
-        unflushed = await self._flush(owners, group, volumes)
+        flush = await self._flush(owners, group, volumes)
         deadline = monotonic() + RETRY_FOR
         reply = await self._views(request)
         while reply.transient and monotonic() < deadline:
             await asyncio.sleep(RETRY_EVERY)
             if (latest := self.owners.of(volumes)) != owners:  # the record was late, or it moved
-                owners, unflushed = latest, await self._flush(latest, group, volumes)
+                owners, flush = latest, await self._flush(latest, group, volumes)
             reply = await self._views(request)
         if reply.problem:
             raise NotDone(reply.problem, reply.cure)
@@ -107,15 +106,14 @@ class Cuts:
                 VolumeInfo(name=one.volume, uuid=one.uuid, size=one.size, epoch=one.epoch)
                 for one in reply.views
             ],
-            flushed=not unflushed,
-            flush_problem=unflushed,
+            flushed=flush.flushed,
+            flush_problem=flush.problem,
         )
         return manifest, reply.views
 
-    async def _flush(self, nodes: set[str], group: str, volumes: list[str]) -> str:
+    async def _flush(self, nodes: set[str], group: str, volumes: list[str]) -> FlushReply:
         flushes = (self.owners.flush(node, group, volumes) for node in sorted(nodes))
-        problems = filter(None, await asyncio.gather(*flushes))
-        return shortened("; ".join(problems), MAX_FLUSH_PROBLEM)
+        return combine_flushes(await asyncio.gather(*flushes))
 
     async def close(self, cut: str) -> str:
         """End the views. Returns why one of them broke, if it did."""

@@ -9,7 +9,7 @@ from holdfast.clock import monotonic
 from holdfast.service import Runtime
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
-from holdfast.wire.images import FLUSH_WITHIN, FlushReply, FlushRequest
+from holdfast.wire.images import FLUSH_WITHIN, FLUSHED, FlushReply, FlushRequest
 from holdfast.wire.volumes import VolumePulse
 
 Records = Callable[[str], VolumeRecord | None]
@@ -31,26 +31,25 @@ class Owners:
         records = filter(None, map(self._records, volumes))
         return {one.primary for one in records if one.primary and not one.released}
 
-    async def flush(self, node: str, group: str, volumes: list[str]) -> str:
-        """Return why the node may still hold writes of the group, or "" if it holds none."""
+    async def flush(self, node: str, group: str, volumes: list[str]) -> FlushReply:
+        """Ask the node to flush the group, and return whether it may still hold writes of it."""
         subject, request = subjects.flush(node), FlushRequest(group=group)
         for pause in PAUSES:
             await asyncio.sleep(pause)
             try:
-                reply = await self._rt.bus.request(
+                return await self._rt.bus.request(
                     subject, request, FlushReply, timeout=REPLY_WITHIN
                 )
             except BusUnavailable:
                 continue
             except BusError:
                 break
-            return reply.problem
         copies = (await self.heard_copies()).get(node)
         if copies and not any(one.role == "primary" and one.volume in volumes for one in copies):
-            return ""  # the group is stopped
-        return (
-            f"{node} did not answer the request to flush: its recovery service is down or of "
-            "version 1.1.0, or `holdfast bus-config` was not run after an upgrade by hand"
+            return FLUSHED  # the group is stopped
+        return FlushReply(
+            problem=f"{node} did not answer the request to flush: its recovery service is down or "
+            "of version 1.1.0, or `holdfast bus-config` was not run after an upgrade by hand"
         )
 
     async def heard_copies(self) -> dict[str, list[VolumePulse]]:
