@@ -34,9 +34,16 @@ ip address flush dev eth0; ip address add $address/24 dev eth0
 sed -i '1a killall -9 writer' /sbin/shutdown /etc/acpi/PWRF/00000080
 writer &
 """
-# QEMU before 9.0 misses writes of an emulated processor during a migration, and so corrupts the
-# guest, if the memory is a multiple of 256 KiB. libvirt's own sizes all are. KVM is not affected.
-_ODD_MEMORY = "-object memory-backend-ram,id=ram,size=262136K -M memory-backend=ram -m 262136K"
+
+
+def odd_memory(mib: int) -> str:
+    """Return the XML for a little less memory, with which QEMU before 9.0 migrates it safely."""
+    size = f"{1024 * mib - 8}K"
+    words = f"-object memory-backend-ram,id=ram,size={size} -M memory-backend=ram -m {size}"
+    arguments = "".join(f'<qemu:arg value="{one}"/>' for one in words.split())
+    return f"<qemu:commandline>{arguments}</qemu:commandline>"
+
+
 _DOMAIN = f"""\
 <domain type="qemu" xmlns:qemu="http://libvirt.org/schemas/domain/qemu/1.0">
   <name>{{name}}</name><uuid>5d1c7a52-90b3-4e0f-8c47-2f6a1be3d9{{octet}}</uuid>
@@ -59,9 +66,7 @@ _DOMAIN = f"""\
     <channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
     <panic model="isa"/><controller type="usb" model="none"/><memballoon model="none"/>
   </devices>
-  <qemu:commandline>
-    {"".join(f'<qemu:arg value="{one}"/>' for one in _ODD_MEMORY.split())}
-  </qemu:commandline>
+  {odd_memory(256)}
 </domain>
 """
 _HOST = f"""

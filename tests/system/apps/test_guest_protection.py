@@ -36,7 +36,7 @@ losetup --find --show /srv/device.raw
 NVRAM, TPM = "/var/lib/libvirt/qemu/nvram/vault.fd", "/var/lib/libvirt/swtpm"
 # Only firmware: OVMF cannot boot the kernel of the guest that writes.
 _VAULT = f"""\
-<domain type="qemu">
+<domain type="qemu" xmlns:qemu="http://libvirt.org/schemas/domain/qemu/1.0">
   <name>vault</name><memory unit="MiB">128</memory><vcpu>1</vcpu>
   <os>
     <type arch="x86_64" machine="q35">hvm</type>
@@ -49,6 +49,7 @@ _VAULT = f"""\
     <tpm model="tpm-tis"><backend type="emulator" version="2.0"/></tpm>
     <controller type="usb" model="none"/><memballoon model="none"/>
   </devices>
+  {live_guest.odd_memory(128)}
 </domain>
 """
 # The command's own virsh, which stands still before or after one of its calls.
