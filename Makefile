@@ -83,30 +83,26 @@ test-newest test-oldest: test-%:
 	.venv-$*/bin/pip install --quiet --disable-pip-version-check --upgrade $$($(PYTHON) -m tests.support.versions $*)
 	tests/run .venv-$*/bin/pytest --slow
 
-# tests/suites/table.toml has the suites, and CONTRIBUTING.md what INSTALL=1 and FORCE=1 do.
+# tests/suites/table.toml has the suites, and CONTRIBUTING.md what INSTALL=1 does.
 SUITE = $(BIN)/python -m tests.suites $(if $(filter 1,$(INSTALL)),--install)
-suite: $(STAMP) ## list the long suites and their results; NAME=... runs one
-	@$(SUITE) $(if $(filter 1,$(FORCE)),--force) $(if $(AFTER),--after $(AFTER)) $(NAME)
+suite: $(STAMP) ## list the long suites; NAME=... runs one
+	@$(SUITE) $(NAME)
 
-.PHONY: suite-page
-suite-page: $(STAMP)
-	@$(SUITE) --page
-
-# `make year` is `make suite NAME=year FORCE=1`.
+# `make year` is `make suite NAME=year`.
 ALIASES := apps causes crash drills fencing lab model network network-soak postgres simulation \
 	traces trust volumes web year $(addsuffix -part,apps causes chaos compose lab operator year)
 .PHONY: $(ALIASES) chaos compose lab-all
 $(ALIASES): $(STAMP)
-	@$(SUITE) --force $@
+	@$(SUITE) $@
 
 compose: $(STAMP)
-	@$(SUITE) --force compose-demo compose
+	@$(SUITE) compose-demo compose
 
 chaos: $(STAMP)
-	@$(SUITE) --force chaos failover-kills flow-kills move-kills
+	@$(SUITE) chaos failover-kills flow-kills move-kills
 
 lab-all: $(STAMP)
-	@$(SUITE) --force lab-storage lab-install lab-guests
+	@$(SUITE) lab-storage lab-install lab-guests
 
 soak-all: $(STAMP)
 	@$(SUITE) $(or $(SUITES),all)

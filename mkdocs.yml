@@ -141,7 +141,6 @@ nav:
           - fence_host: services/holdfast/fence_host/DESIGN.md
           - ledger: services/holdfast/ledger/DESIGN.md
       - Evidence:
-          - docs/evidence/suites.md
           - docs/evidence/simulation.md
           - docs/evidence/simulation-figures.md
           - docs/evidence/network-soak.md

@@ -18,7 +18,7 @@ pytest_plugins = [
     "tests.support.cluster_fixture",
     "tests.support.program_logs",
     "tests.support.volume_pair",
-    "tests.suites.progress",
+    "tests.suites.skips",
 ]
 
 # How long an example takes says nothing: the machine may be busy with something else.

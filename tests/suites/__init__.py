@@ -1,1 +1,1 @@
-"""Runs the suites of table.toml, and keeps their results by commit: `make suite`."""
+"""Runs the suites of table.toml: `make suite`."""

@@ -1,11 +1,11 @@
-"""Runs the commands of one suite, from where an earlier run of the same revision stopped."""
+"""Runs the commands of one suite."""
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 from tests.suites.table import Suite
@@ -17,38 +17,24 @@ def say(text: str) -> None:
     print(text, flush=True)  # noqa: T201
 
 
-def forget_progress(folder: Path) -> None:
-    with contextlib.suppress(FileNotFoundError):
-        shutil.rmtree(folder / "progress")
+def run(suite: Suite, harmless_skips: list[str]) -> str:
+    """Run every command, also after a failure, and return why the suite has not passed."""
+    with tempfile.TemporaryDirectory(prefix="holdfast-suite-") as folder:
+        skips, log = Path(folder, "skips"), Path(folder, "output")
+        skips.touch()
+        codes = [_execute(command, skips, log) for command in suite.commands]
+        reasons = skips.read_text("utf-8").splitlines()
+    if any(codes):
+        return "failed"
+    skipped = sorted({one for one in reasons if not one.startswith(tuple(harmless_skips))})
+    return f"incomplete, since it skipped tests: {'; '.join(skipped)}" if skipped else ""
 
 
-def run(suite: Suite, folder: Path, harmless_skips: list[str]) -> tuple[str, str]:
-    """The verdict and its reason. A command that fails does not stop the next."""
-    log, failed, skips = folder / "output.log", False, set()
-    for number, command in enumerate(suite.commands, 1):
-        progress = folder / "progress" / str(number)
-        if (progress / "done").exists():
-            say(f"Passed before: {command}")
-            continue
-        progress.mkdir(parents=True, exist_ok=True)
-        (progress / "skipped").write_text("")
-        (progress / "failures").unlink(missing_ok=True)
-        say(command)
-        code = _execute(command, progress, log)
-        reasons = (progress / "skipped").read_text("utf-8").splitlines()
-        skipped = {one for one in reasons if not one.startswith(tuple(harmless_skips))}
-        if not code and not skipped:
-            (progress / "done").touch()
-        failed, skips = failed or code != 0, skips | skipped
-    if failed:
-        return "failed", f"see {log}"
-    return ("incomplete", f"skipped: {'; '.join(sorted(skips))}") if skips else ("passed", "")
-
-
-def _execute(command: str, progress: Path, log: Path) -> int:
+def _execute(command: str, skips: Path, log: Path) -> int:
     """The output goes to a file and is copied from there: a daemon could keep a pipe open."""
+    say(command)
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    variables = {"PATH": path, "SUITE_PROGRESS": str(progress), "PYTHONUNBUFFERED": "1"}
+    variables = {"PATH": path, "SUITE_SKIPS": str(skips), "PYTHONUNBUFFERED": "1"}
     with log.open("ab") as output, log.open("rb") as written:
         written.seek(0, os.SEEK_END)
         process = subprocess.Popen(

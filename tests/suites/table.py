@@ -1,13 +1,11 @@
 """The rows of table.toml. Uses the standard library alone, so that it works before `.venv` does."""
 
-import os
 import re
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
 
 TABLE = Path(__file__).with_name("table.toml")
-_VARIABLE = re.compile(r"\$\{(\w+):-([^}]*)\}")
 
 
 @dataclass(frozen=True)
@@ -24,16 +22,6 @@ class Suite:
     setup: list[str] = field(default_factory=list)
     partial: bool = False
 
-    @property
-    def settings(self) -> str:
-        """The variables that this run sets to other values than the table, as in `N=3 SEED=7`."""
-        defaults = dict(_VARIABLE.findall(" ".join(self.commands)))
-        return " ".join(
-            f"{name}={value}"
-            for name, default in sorted(defaults.items())
-            if (value := os.environ.get(name) or default) != default
-        )
-
 
 @dataclass(frozen=True)
 class Table:
@@ -42,11 +30,8 @@ class Table:
     harmless_skips: list[str]
 
     def select(self, names: list[str]) -> list[Suite]:
-        """Raises KeyError for a name that is neither a row, nor `all`, nor `samples`."""
-        groups = {
-            "all": [name for name, suite in self.suites.items() if not suite.partial],
-            "samples": [name for name in self.suites if name.endswith("-part")],
-        }
+        """Return the suites. Raises KeyError for a name that is neither a row nor `all`."""
+        groups = {"all": [name for name, suite in self.suites.items() if not suite.partial]}
         chosen = dict.fromkeys(one for name in names for one in groups.get(name, [name]))
         return [self.suites[name] for name in chosen]
 

@@ -16,7 +16,6 @@ from tests.system.whole.cluster import GROUP, HOME, LONG, Cluster, command
 
 pytestmark = [
     pytest.mark.apps,
-    pytest.mark.independent,
     pytest.mark.timeout(3600),
     pytest.mark.skipif(not WHOLE, reason="needs WHOLE=trixie or WHOLE=bookworm"),
 ]
