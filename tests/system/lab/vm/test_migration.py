@@ -110,7 +110,9 @@ class Pair:
             size = 1024 * int(re.search(r">(\d+)</memory>", text)[1]) - 8
             words = (one.format(size) for one in ODD_MEMORY.split())
             arguments = "".join(f'<arg value="{one}"/>' for one in words)
-            text = text.replace("</domain>", f"{COMMANDLINE}{arguments}</commandline></domain>")
+            if COMMANDLINE not in text:
+                text = text.replace("</domain>", f"{COMMANDLINE}</commandline></domain>")
+            text = text.replace(COMMANDLINE, COMMANDLINE + arguments)
         for host in (self.source, self.target):
             assert "defined" in host.shell("virsh define /dev/stdin", text)
 
