@@ -13,6 +13,7 @@ from holdfast.kinds.volume.attaching import file
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
 from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
+from tests.unit.console.test_doctor import GUEST, cluster
 
 NOTE = Attachment(volume="v", uri="nbd+unix:///v?socket=/s", how="file", path="/p", pid=7, ticks=9)
 
@@ -100,3 +101,20 @@ def test_a_path_with_odd_characters_is_one_uri() -> None:
     )  # fmt: skip
     status = VolumeStatus(node="alpha", heard=True, pulse=pulse)
     assert volume_attach.uri_of(status) == "nbd+unix:///v?socket=/srv/a%20b%26c.sock"
+
+
+VM = 'kind = "vm", domain = "guest"'
+
+
+@pytest.mark.parametrize(
+    "writer", [VM, 'kind = "filesystem", volume = "disk", mountpoint = "/srv/shop", type = "ext4"']
+)
+def test_a_volume_with_a_guest_or_a_mount_is_refused(writer):
+    with pytest.raises(AttachError):
+        volume_attach.require_unused(cluster(more=GUEST.replace(VM, writer)), "disk")
+
+
+def test_a_volume_beside_a_program_may_be_attached():
+    volume_attach.require_unused(
+        cluster(more=GUEST.replace(VM, 'kind = "process", command = ["true"]')), "disk"
+    )

@@ -7,12 +7,10 @@ import msgspec
 from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.terminal import Console, print_json, report
 from holdfast.client.volumes import serving
+from holdfast.config import ClusterFile
+from holdfast.config.volume_check import mounting, volumes_of
 from holdfast.kinds.volume.attaching import attach as attaching
-from holdfast.kinds.volume.attaching.attachments import (
-    AttachError,
-    AttachmentStore,
-    of_file_systems,
-)
+from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore
 from holdfast.wire.volumes import VolumeStatus
 
 
@@ -29,7 +27,7 @@ async def attach(
 
     The disk is a block device if you are root and the host has the nbd driver and nbd-client.
     Otherwise it is a file that FUSE provides. Repeating the command prints the same path. A volume
-    that its group has mounted is refused.
+    that its group mounts or gives to a guest is refused.
 
     The command exits with 0 if the volume is attached. If the host supports neither method, it
     prints only the URI and exits with 1.
@@ -46,18 +44,14 @@ async def attach(
     json
         Print the outcome as JSON: volume, how (device, file, uri), path and uri.
     """
-    async with connected(which) as bus:
+    target = which.find()
+    async with connected(target) as bus:
         found = await serving(bus, volume)
     identity = socket_of(found)
     address = uri_of(found)
     if uri:
         return _print(Outcome(volume=volume, how="uri", uri=address), json=json)
-    if any(one.identity == identity for one in of_file_systems(volume)):
-        raise AttachError(
-            "its group has it mounted, and a second mount would damage the file system",
-            place=f"volume {volume}",
-            cure="use its mount point, or an image from `holdfast volume snapshot create`",
-        )
+    require_unused(target.cluster, volume)
     store = AttachmentStore(at)
     with store.locked(volume):
         store.announce()
@@ -72,6 +66,22 @@ async def attach(
         "nbdfuse and /dev/fuse; NBD clients find the volume at the URI"
     )
     return 1
+
+
+def require_unused(cluster: ClusterFile, volume: str) -> None:
+    """Refuse a volume that its group mounts or gives to a guest. Raises AttachError."""
+    has_guest = any(
+        resource.is_guest
+        for name, group in cluster.groups.items()
+        if volume in volumes_of(cluster, name)
+        for resource in group.resources.values()
+    )
+    if has_guest or mounting(cluster, volume):
+        raise AttachError(
+            "its group mounts it or runs a guest on it, and a second writer would damage it",
+            place=f"volume {volume}",
+            cure=f"use an image from `holdfast volume snapshot create {volume}`",
+        )
 
 
 async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) -> int:

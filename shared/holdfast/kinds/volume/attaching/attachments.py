@@ -134,18 +134,10 @@ def attached_at() -> dict[str, int]:
 def of_volume(volume: str) -> Iterator[Attachment]:
     """Yield this user's attachments of a volume. Raises OSError."""
     if os.geteuid() != 0:
-        yield from _noted(volume, [Path(f"/run/user/{os.geteuid()}/holdfast/volumes")])
+        folders = [Path(f"/run/user/{os.geteuid()}/holdfast/volumes")]
     else:
-        yield from _noted(volume, [HOST_WIDE, *absent.glob(ELSEWHERE, "*")])
-        yield from of_file_systems(volume)
-
-
-def of_file_systems(volume: str) -> Iterator[Attachment]:
-    """Yield the attachments that `filesystem` resources have of a volume. Raises OSError."""
-    return _noted(volume, absent.glob(HOST_WIDE.parent, "filesystems/*"))
-
-
-def _noted(volume: str, folders: list[Path]) -> Iterator[Attachment]:
+        mounted = absent.glob(HOST_WIDE.parent, "filesystems/*")
+        folders = [HOST_WIDE, *absent.glob(ELSEWHERE, "*"), *mounted]
     for folder in folders:
         with absent.may_be_absent(or_forbidden=True), suppress(msgspec.DecodeError):
             yield msgspec.json.decode((folder / f".{volume}.json").read_bytes(), type=Attachment)
