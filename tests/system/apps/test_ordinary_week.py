@@ -47,7 +47,8 @@ echo '0 3 * * * orders touch /srv/orders/nightly' >/etc/cron.d/orders
 systemctl daemon-reload; systemctl enable --now invoices.timer
 """
 ARCHIVE = """
-printf '%s\\n' [Service] User=orders StateDirectory=archive WorkingDirectory=/var/lib/archive \\
+printf '%s\\n' [Service] Type=exec User=orders StateDirectory=archive \\
+    WorkingDirectory=/var/lib/archive \\
     'ExecStart=/usr/bin/python3 -m http.server 8101' >/etc/systemd/system/archive.service
 """
 METER = """
@@ -150,8 +151,10 @@ def test_the_jobs_of_orders_follow_it_or_are_refused(week):
     )
     assert "late.timer is not installed" in week.types(week.alpha, f"{note[1]} --yes", 1)
     copy(week, "/etc/systemd/system/late.timer")
-    with week.harmless("orders"):
-        assert "runs with late.timer" in week.types(week.alpha, f"{note[1]} --yes")
+    actions = week.actions("orders")
+    assert "runs with late.timer" in week.types(week.alpha, f"{note[1]} --yes")
+    week.healthy()
+    assert week.actions("orders") == actions
     told = len(week.messages)
     week.beta.run("echo '0 4 * * * root du /srv/orders' >/etc/cron.d/later")
     week.told("/etc/cron.d/later", told)
