@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, RunsOn
-from holdfast.kinds.vm import departure, guard
+from holdfast.kinds.vm import departure, guard, hypervisor
 
 LAST_PASS = 8
 
@@ -59,6 +59,7 @@ async def test_the_default_returns_once_after_four_passes_and_again_after_a_fail
     monkeypatch.setattr(departure, "LOGS", tmp_path)
     monkeypatch.setattr(departure, "ASK_EVERY", 0)
     monkeypatch.setattr(departure, "Connection", lambda: libvirt)
+    monkeypatch.setattr(hypervisor, "corrupts_migration", AsyncMock(return_value=""))
     monkeypatch.setattr(departure.Departure, "_connect", AsyncMock(return_value=(tunnel, ())))
     qemu = SimpleNamespace(ended=False, ends=lambda _: asyncio.Event().wait())
     action = RunAction(1, "migrate", "erp", "vm", 2, ResourceState(), 60.0, "i", "c", move="m")
