@@ -130,7 +130,7 @@ class FlushReply(Message, frozen=True, kw_only=True, tag="flush_reply"):
 
     problem: FlushProblem = ""
     flushed: bool | None = False
-    """As in a manifest."""
+    """False means that the flush has failed, and None that a guest has no agent to do it."""
 
 
 FLUSHED = FlushReply(flushed=True)

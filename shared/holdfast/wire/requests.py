@@ -58,7 +58,7 @@ class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
     offline: bool | UnsetType = UNSET
     """Of a switchover: a guest that could migrate live is shut down and booted instead."""
     anyway: bool | UnsetType = UNSET
-    """Of a switchover or a start: also in spite of findings, such as data that stays behind."""
+    """A switchover or a start goes ahead in spite of findings, such as data that stays behind."""
     seen: Seen | UnsetType = UNSET
     """The request is refused if the group is no longer there."""
 

@@ -1,4 +1,4 @@
-"""What recovery tells the program `steps`, and what that answers. Both are MessagePack.
+"""Defines the MessagePack messages between recovery and the program `steps`.
 
 Recovery imports nothing else of this package, so that it starts quickly.
 """

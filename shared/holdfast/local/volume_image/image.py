@@ -56,9 +56,9 @@ class Manifest(Bounded, frozen=True, kw_only=True):
     cut_at: Annotated[datetime, Meta(tz=True)]
     volumes: Annotated[list[VolumeInfo], Meta(min_length=1, max_length=64)]
     flushed: bool | None = None
-    """Whether the image has all that was written before it was asked for. False: the flush has
-    failed. None: none was possible, because a guest has no agent or a version before 2.0.0 made
-    the image."""
+    """True means that the image has every write from before its request, and False that the flush
+    has failed. None means that no flush was possible, because a guest has no agent or a version
+    before 2.0.0 made the image."""
     flush_problem: FlushProblem = ""
 
 
