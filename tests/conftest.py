@@ -16,6 +16,7 @@ pytest_plugins = [
     "tests.support.buses",
     "tests.support.collector",
     "tests.support.cluster_fixture",
+    "tests.support.drawing",
     "tests.support.program_logs",
     "tests.support.volume_pair",
     "tests.suites.skips",
