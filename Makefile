@@ -102,7 +102,7 @@ chaos: $(STAMP)
 	@$(SUITE) chaos failover-kills flow-kills move-kills
 
 lab-all: $(STAMP)
-	@$(SUITE) lab-storage lab-install lab-guests
+	@$(SUITE) lab-storage lab-guests
 
 soak-all: $(STAMP)
 	@$(SUITE) $(or $(SUITES),all)

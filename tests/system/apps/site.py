@@ -7,6 +7,7 @@ with opened(tmp_path) as site:
 """
 
 import contextlib
+import re
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -53,23 +54,26 @@ class Site(DeployedSite[DebianHost]):
         """Another unused address in the hosts' /24 network."""
         return f"10.9.{LAN}.{next(self._octets)}"
 
-    def deploy(self) -> str:
+    def deploy(self, *, fenced: bool = True) -> str:
         """Follow docs/packages.md until the cluster is healthy."""
         needed = manual.packages(manual.command("packages.md", "apt-get install python3"))
         self.on_each(lambda one: one.install(*needed), self.places)
-        self.init()
+        self.init(fenced=fenced)
         return self.desk.run(manual.command("packages.md", "holdfast deploy wheels"))
 
     def await_wheels(self) -> None:
         """Wait until the folder `wheels` is complete."""
         self._wheels.result()
 
-    def init(self) -> str:
+    def init(self, *, fenced: bool = True) -> str:
         """The part of `deploy` that installs the fence agent and describes the cluster."""
         for one in self.places:
             one.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
         self.await_wheels()
-        return self.desk.run(manual.command("packages.md", "holdfast init --name", OWN_VALUES))
+        command = manual.command("packages.md", "holdfast init --name", OWN_VALUES)
+        if not fenced:
+            command = re.sub(r"(--fence \S+ )+", "--lease-only ", command)
+        return self.desk.run(command)
 
 
 def _require_programs() -> None:

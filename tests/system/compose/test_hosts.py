@@ -1,5 +1,7 @@
 """docs/examples/compose on three machines, one of which loses power under the database."""
 
+import asyncio
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -10,6 +12,7 @@ from tests.support.compose_site import PLACES, ComposeSite, compose_site, derive
 from tests.support.containers import ROOT
 from tests.support.lab import inside
 from tests.support.machine import Machine
+from tests.support.subscriber import all_hear_of_a_failover, node_example
 from tests.system.apps.manual import command
 
 EXAMPLE = ROOT / "docs/examples/compose/cluster.toml"
@@ -158,7 +161,8 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
         assert "nbd" not in alpha.shell("findmnt") + beta.shell("findmnt")
 
 
-def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
+def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_path: Path) -> None:
+    node = node_example(tmp_path)
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, _ = site.machines.values()
         client = deploy_example(site, image)
@@ -171,7 +175,11 @@ def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
         site.desk.status()
         assert client.ask("insert into t values (2)") == ""
 
-        beta.kill()
+        reader = shutil.copytree(site.desk.home / "reader", tmp_path / "elsewhere")
+        given = {"reader.nk", "ca.pem", "client.pem", "client.key", "servers"}
+        assert {file.name for file in reader.iterdir()} == given
+        with inside(site.lab.observer):
+            asyncio.run(all_hear_of_a_failover(reader, node, beta.kill))
         site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
         assert alpha.runs("shop-database")
         beta.start()

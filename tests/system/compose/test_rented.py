@@ -10,10 +10,8 @@ from tests.support import hetzner, lab
 from tests.support.compose_site import PLACES, compose_site, derived
 from tests.support.containers import docker
 from tests.system.apps.light_witness import THIS, attended
-from tests.system.lab.test_deploy_compose import image
 
-__all__ = ["image"]
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 
 FLOATING = "203.0.113.10"
 SERVE = f"setsid {sys.executable} -m http.server 8090 --directory /srv >/dev/null 2>&1 &"
