@@ -15,7 +15,7 @@ STAMP := $(VENV)/.installed
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help demo check quick test suite docs generate dist
-.PHONY: compose-demo collected test-loaded test-newest test-oldest constraints soak-all trace-backends
+.PHONY: compose-demo collected test-loaded constraints trace-backends
 .PHONY: simulate crash-replay soak bench docs-serve tag-check wheel packages manual image image-arm64 clean
 
 help: ## this list; CONTRIBUTING.md names the rarer targets
@@ -75,39 +75,18 @@ quick: check ## the checks and most pure tests
 test-loaded: check
 	LOAD=1 tests/run $(BIN)/pytest
 
-# The same tests with the newest of everything, also of what pyproject.toml does not allow yet, and
-# with the oldest that it does allow.
-test-newest test-oldest: test-%:
-	$(PYTHON) -m venv --clear .venv-$*
-	.venv-$*/bin/pip install --quiet --disable-pip-version-check -e '.[dev]'
-	.venv-$*/bin/pip install --quiet --disable-pip-version-check --upgrade $$($(PYTHON) -m tests.support.versions $*)
-	tests/run .venv-$*/bin/pytest --slow
-
 # tests/suites/table.toml has the suites, and CONTRIBUTING.md what INSTALL=1 does.
 SUITE = $(BIN)/python -m tests.suites $(if $(filter 1,$(INSTALL)),--install)
 suite: $(STAMP) ## list the long suites; NAME=... runs one
 	@$(SUITE) $(NAME)
 
 # `make year` is `make suite NAME=year`.
-ALIASES := apps causes crash drills fencing lab model network network-soak postgres simulation \
-	traces trust volumes web year $(addsuffix -part,apps causes chaos compose lab operator year)
-.PHONY: $(ALIASES) chaos compose lab-all
-$(ALIASES): $(STAMP)
+SUITES := $(shell sed -n 's/^\[suites\.\(.*\)\]$$/\1/p' tests/suites/table.toml)
+.PHONY: $(SUITES)
+$(SUITES): $(STAMP)
 	@$(SUITE) $@
 
-compose: $(STAMP)
-	@$(SUITE) compose-demo compose
-
-chaos: $(STAMP)
-	@$(SUITE) chaos failover-kills flow-kills move-kills
-
-lab-all: $(STAMP)
-	@$(SUITE) lab-storage lab-guests
-
-soak-all: $(STAMP)
-	@$(SUITE) $(or $(SUITES),all)
-
-# For the suite `traces`: Jaeger and a browser from conda-forge, and Phoenix, which takes OTLP.
+# For tests/system/traces: Jaeger and a browser from conda-forge, and Phoenix, which takes OTLP.
 BACKEND := .venv-traces
 trace-backends: $(BACKEND)/bin/jaeger-all-in-one $(BACKEND)-phoenix/bin/phoenix
 
@@ -188,4 +167,4 @@ image-arm64:
 	if [ -n "$$before" ]; then docker tag $$before holdfast:$(VERSION); else docker rmi holdfast:$(VERSION); fi; exit $$saved
 
 clean:
-	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist site
+	rm -rf $(VENV) .venv-newest $(BACKEND) $(BACKEND)-phoenix .demo dist site

@@ -111,7 +111,7 @@ async def test_postgresql():
         assert (recovering.health, recovering.busy) == (Health.FAILED, True)
 
 
-@pytest.mark.lab
+@pytest.mark.slow
 @pytest.mark.parametrize("tls", [False, True])
 async def test_mariadb(tmp_path, tls):
     need("mariadbd", "mariadb-install-db", "mariadb")

@@ -58,6 +58,7 @@ async def proven(cluster: RunningCluster) -> AsyncIterator[RunningCluster]:
     assert_one_owner_at_a_time(cluster)
 
 
+@pytest.mark.draw(30)
 @pytest.mark.parametrize(
     ("cluster", "step", "where", "victim"), CASES, indirect=["cluster"], scope="module"
 )
@@ -67,6 +68,7 @@ async def test_a_failover_completes(
     await fail_over(proven, step, where, victim)
 
 
+@pytest.mark.draw(8)
 @pytest.mark.parametrize(
     ("cluster", "step", "victim"), RECOVERY_CASES, indirect=["cluster"], scope="module"
 )

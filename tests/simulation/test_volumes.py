@@ -7,12 +7,13 @@ import pytest
 
 from tests.simulation.volumes.crowd import play
 from tests.simulation.volumes.run import run
+from tests.simulation.volumes.world import DISTANT_SEEDS
 
 SEEDS = int(os.environ.get("CRASH_SEEDS", "500"))
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(2 * SEEDS)
 def test_no_crash_breaks_a_promise() -> None:
     found: list[str] = []
     figures: Counter[str] = Counter()
@@ -43,6 +44,13 @@ def test_no_crash_breaks_a_promise() -> None:
     ):
         assert figures[what] > SEEDS / 100, what
     assert figures["write"] > 30 * SEEDS
+
+
+@pytest.mark.simulation
+@pytest.mark.timeout(900)
+def test_no_crash_breaks_a_promise_of_a_distant_copy():
+    results = play(DISTANT_SEEDS[: SEEDS // 5])
+    assert {result.seed: result.violation for result in results if result.violation} == {}
 
 
 def test_a_seed_is_the_whole_history() -> None:

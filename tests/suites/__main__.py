@@ -17,6 +17,7 @@ def show(table: Table) -> None:
     for name, suite in table.suites.items():
         say(f"{name:16} {suite.minutes:7g}  {suite.about}")
     say("\nRun one with `make suite NAME=chaos`, or all of them with NAME=all.")
+    say("ONLY=WORDS selects tests, as `pytest -k` does. SEED=N draws other cases.")
 
 
 def attempt(suite: Suite, table: Table, *, install: bool) -> str:

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -35,6 +36,8 @@ def _execute(command: str, skips: Path, log: Path) -> int:
     say(command)
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     variables = {"PATH": path, "SUITE_SKIPS": str(skips), "PYTHONUNBUFFERED": "1"}
+    if selection := os.environ.get("ONLY"):
+        variables["PYTEST_ADDOPTS"] = shlex.join(["-k", selection])
     with log.open("ab") as output, log.open("rb") as written:
         written.seek(0, os.SEEK_END)
         process = subprocess.Popen(

@@ -1,1 +1,1 @@
-"""`make causes`: faults are injected into real clusters, and the named causes are scored."""
+"""Faults are injected into real clusters, and the named causes are scored."""

@@ -14,7 +14,7 @@ from tests.support.cluster_fixture import running
 from tests.system.drills.drill import Drilled, cluster_of_drills, drill
 
 DRILLS = int(os.environ.get("DRILLS", "6"))
-SEED = int(os.environ.get("DRILL_SEED", "1"))
+SEED = int(os.environ.get("SEED", "1"))
 EACH = 180.0
 """Seconds that a drill may take at the very most."""
 

@@ -54,7 +54,7 @@ lasts as long as the fault, plus a restart if the lease expired.
 [network-soak.json](network-soak.json) has all runs.
 
 ```text
-make network-soak N=200 SEED=1 JSON=docs/evidence/network-soak.json
+make network ONLY=random N=200 SEED=1 NETWORK_JSON=docs/evidence/network-soak.json
 ```
 A run takes about 15 s, and each of the six clusters takes half a minute to start. The command
 skips seeds that are already in the file, so it can be resumed, and rewrites this page.

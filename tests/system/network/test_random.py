@@ -1,4 +1,4 @@
-"""Random faults, one after another: `make network-soak N=200 SEED=1 JSON=soak.json`.
+"""Random faults, one after another: `make network ONLY=random N=200 SEED=1 NETWORK_JSON=soak.json`.
 
 Each host has a journal of its own, so no lock keeps a second owner from serving: only what Holdfast
 does keeps it from being seen. Seeds that the file holds are not run again: repeat the command until
@@ -22,7 +22,7 @@ from tests.system.network.scenario import SETTLE, WRITES, both_seen, next_file, 
 from tests.system.network.soak import Soak
 
 RUNS = int(os.environ.get("NETWORK_RUNS", "0"))
-FIRST = int(os.environ.get("NETWORK_SEED", "1"))
+FIRST = int(os.environ.get("SEED", "1"))
 JSON = os.environ.get("NETWORK_JSON", "")
 if RUNS and JSON:
     RUNS_SEEN += read(Path(JSON))
@@ -32,7 +32,7 @@ pytestmark = [
     pytest.mark.network,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.timeout(300),
-    pytest.mark.skipif(not LEFT, reason="set NETWORK_RUNS, or `make network-soak N=20`"),
+    pytest.mark.skipif(not LEFT, reason="set NETWORK_RUNS, or run `make network`"),
 ]
 # All that share a cluster, one after another.
 CASES = [

@@ -16,7 +16,7 @@ from tests.system.postgres.load import Promises
 from tests.system.postgres.rounds import Round, play
 
 ROUNDS = int(os.environ.get("POSTGRES_ROUNDS", "2"))
-SEED = int(os.environ.get("POSTGRES_SEED", "1"))
+SEED = int(os.environ.get("SEED", "1"))
 EACH = 300.0
 """Seconds that a round may take at the very most."""
 

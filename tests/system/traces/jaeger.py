@@ -45,7 +45,9 @@ class Jaeger:
 
     async def __aenter__(self) -> "Jaeger":
         binary = shutil.which("jaeger-all-in-one")
-        assert binary, "there is no jaeger-all-in-one on the PATH: `make traces` installs it"
+        assert binary, (
+            "there is no jaeger-all-in-one on the PATH: `make trace-backends` installs it"
+        )
         with (self._folder / "jaeger.log").open("wb") as log:
             self._process = await asyncio.create_subprocess_exec(
                 binary, *self._options, stdout=log, stderr=log
@@ -83,7 +85,7 @@ class Jaeger:
     def picture(self, trace: str, to: Path) -> None:
         """Its page on a trace, as Firefox shows it. Blocks."""
         browser = shutil.which("firefox")
-        assert browser, "there is no firefox on the PATH: `make traces` installs it"
+        assert browser, "there is no firefox on the PATH: `make trace-backends` installs it"
         libraries = str(Path(browser).parents[1] / "lib")
         mine = {"HOME": str(self._folder), "LD_LIBRARY_PATH": libraries}
         page = f"{self._page}/trace/{trace}?uiEmbed=v0"

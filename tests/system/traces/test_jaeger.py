@@ -19,6 +19,7 @@ SLACK = 5_000
 """Microseconds by which the clocks of two processes, read one after another, may differ."""
 
 
+@pytest.mark.chaos
 @pytest.mark.timeout(240)
 async def test_a_failover_in_jaeger(tmp_path: Path, collector: Collector) -> None:
     """PICTURE: the file for the picture."""

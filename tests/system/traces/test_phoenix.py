@@ -20,7 +20,10 @@ from tests.support.cluster import GROUP, RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.nats import free_ports
 
-pytestmark = pytest.mark.skipif(not shutil.which("phoenix"), reason="`make traces` installs it")
+pytestmark = [
+    pytest.mark.chaos,
+    pytest.mark.skipif(not shutil.which("phoenix"), reason="`make trace-backends` installs it"),
+]
 
 READY_WITHIN = 300.0
 FENCE_TAKES = 8

@@ -20,7 +20,7 @@ from tests.system.traces.prometheus import (
     prometheus,
 )
 
-pytestmark = needs_prometheus
+pytestmark = [pytest.mark.chaos, needs_prometheus]
 
 PANELS = json.loads((EXAMPLES / "grafana.json").read_text("utf-8"))["panels"]
 VARIABLES = {"$cluster": "demo", "$__rate_interval": "10m", "$__range": "10m"}

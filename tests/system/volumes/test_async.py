@@ -22,7 +22,7 @@ from tests.system.volumes.members import members
 
 pytestmark = [pytest.mark.volumes, pytest.mark.timeout(300)]
 RUNS = max(3, int(os.environ.get("VOLUME_RUNS") or "10") // 3)
-SEED = int(os.environ.get("VOLUME_SEED") or "1")
+SEED = int(os.environ.get("SEED") or "1")
 ROUNDS = 2
 LASTS = (0.2, 1.3, 2.6)
 """Seconds of a trouble: told of not at all, once, twice."""

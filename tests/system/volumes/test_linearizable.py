@@ -2,7 +2,7 @@
 of Jepsen.
 
 Clients read and write blocks over NBD at any member that answers, the wrong one too. Every run is
-drawn from its seed: `make volumes RUNS=100 SEED=1`. Without network namespaces, which need root,
+drawn from its seed: `make volumes VOLUME_RUNS=100 SEED=1`. Without network namespaces, which need root,
 the network between members is loopback and stays whole; the summary says so.
 """
 
@@ -24,7 +24,7 @@ from tests.system.volumes.registers import Clients
 pytestmark = pytest.mark.volumes
 
 RUNS = int(os.environ.get("VOLUME_RUNS") or "10")
-SEED = int(os.environ.get("VOLUME_SEED") or "1")
+SEED = int(os.environ.get("SEED") or "1")
 FAULTS = 3
 
 

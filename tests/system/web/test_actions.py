@@ -23,7 +23,7 @@ from tests.support.web_service import request
 from tests.system.web.browser import chromium, needs_chromium
 from tests.system.web.test_failover import OPERATOR, act, cell, sign_in, with_page
 
-pytestmark = needs_chromium
+pytestmark = [pytest.mark.chaos, needs_chromium]
 
 
 async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:

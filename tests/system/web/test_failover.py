@@ -10,7 +10,7 @@ from tests.support.cluster import RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.system.web.browser import Browser, chromium, needs_chromium
 
-pytestmark = needs_chromium
+pytestmark = [pytest.mark.chaos, needs_chromium]
 WEB = """
 [web]
 places = ["alpha", "witness"]

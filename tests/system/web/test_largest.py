@@ -32,7 +32,7 @@ from tests.support.signals import signal
 from tests.support.web_service import PASSWORD, leading, web_service
 from tests.system.web.browser import chromium, needs_chromium
 
-pytestmark = needs_chromium
+pytestmark = [pytest.mark.chaos, needs_chromium]
 HOSTS = [f"host-{number:02}" for number in range(1, 16)]
 KINDS = ("orders", "billing", "search", "mail", "reports", "wiki", "warehouse-db", "ldap")
 GROUPS = [f"{kind}-{number}" for kind in KINDS for number in range(1, 9)]

@@ -17,7 +17,11 @@ from tests.support.waiting import until
 from tests.support.webhooks import receiver
 from tests.system.web.browser import chromium, needs_chromium
 
-pytestmark = [needs_chromium, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+pytestmark = [
+    pytest.mark.chaos,
+    needs_chromium,
+    pytest.mark.skipif(os.geteuid() != 0, reason="needs root"),
+]
 BETA = '[data-group="ledger"] [data-place="beta"]'
 
 

@@ -11,7 +11,7 @@ from tests.support.nbd_client import Client
 from tests.support.volume_cluster import VOLUME, VolumeCluster
 from tests.system.web.browser import chromium, needs_chromium
 
-pytestmark = needs_chromium
+pytestmark = [pytest.mark.chaos, needs_chromium]
 MIB = 1 << 20
 UNUSED = 32 * MIB
 """The ledger does not write from here on."""

@@ -1,6 +1,6 @@
 """The model of the leases: a small proof, and a few of the bugs that it must find.
 
-All of it is `make model`.
+All of it is `make simulation ONLY=model`.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""The score of `make causes`: its table, its arithmetic, and the pages that quote it."""
+"""The score of the causes: its table, its arithmetic, and the pages that quote it."""
 
 from pathlib import Path
 

@@ -65,6 +65,12 @@ def test_a_suite_that_skips_a_test_passes_only_if_the_reason_is_harmless(suites,
     assert suites("tests", WORKERS=workers, SKIP="this kernel has nbd")[0] == 0
 
 
+@pytest.mark.slow
+def test_only_selects_tests(suites):
+    assert suites("tests", ONLY="it and not other")[0] == 0
+    assert suites("tests", ONLY="other")[0] == 1
+
+
 def test_a_failed_command_fails_the_suite_and_the_next_one_still_runs(suites):
     assert suites("shell", FIRST="false")[::2] == (1, ["shell"])
     assert suites("shell")[::2] == (0, ["shell"])
@@ -92,12 +98,19 @@ def test_a_mount_that_an_older_run_left_fails_no_later_run(tmp_path):
     assert not left.exists(), "pytest has not tried to remove the older run's folder"
 
 
+def test_the_suites_fit_into_a_day():
+    minutes = [suite.minutes for suite in table.load().suites.values()]
+    assert len(minutes) <= 15
+    assert max(minutes) <= 60
+    assert sum(minutes) <= 600
+
+
 def test_every_documented_target_and_suite_exists():
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/*/*.md")]
     text = "\n".join(page.read_text("utf-8") for page in pages)
     targets = {*re.findall(r"`make ([a-z0-9-]+)", text)} - {"test"}  # its recipe runs despite -n
-    assert len(targets) > 20
+    assert len(targets) > 10
     command = ["make", "--dry-run", *targets]
     plan = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
     named = re.findall(r"(?:suite NAME=|tests\.suites +)([a-z][a-z-]+)", text + plan)
-    assert len(table.load().select(named)) > 20
+    assert len(table.load().select(named)) > 5
