@@ -1,16 +1,15 @@
 # Everything runs in a virtual environment of its own, with the versions of constraints.txt: what is
-# installed is what was tested. PYTHON may name any Python >= 3.11. The default is the version in
-# .python-version, or else the distribution's own, or else the first on the path. For Python 3.15,
-# orjson has wheels only from glibc 2.39 on, so an older system needs Rust to compile it.
+# installed is what was tested. PYTHON may name any Python 3.15 or later.
 # It goes by its real path: a link of pyenv's lies in a home folder, which the tests' services cannot read.
-USABLE := import ensurepip, os, platform, shutil, sys, tomllib; \
-	assert sys.version_info < (3, 15) or shutil.which("cargo") or int(platform.libc_ver()[1].split(".")[1]) >= 39; \
+NEEDED := $(file <.python-version)
+USABLE := import os, sys; assert sys.version_info >= tuple(map(int, "$(NEEDED)".split("."))); \
 	print(os.path.realpath(sys.executable))
-PYTHON ?= $(shell for python in python$$(cat .python-version) /usr/bin/python3; do \
-	$$python -c '$(USABLE)' 2>/dev/null && exit; done; echo python3)
+PYTHON ?= $(shell for python in python$(NEEDED) python3; do \
+	$$python -c '$(USABLE)' 2>/dev/null && exit; done; echo python$(NEEDED))
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
+PIP := $(BIN)/pip install --quiet --disable-pip-version-check --no-compile
 # Without bytecode every start of a service compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -21,22 +20,21 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## this list; CONTRIBUTING.md names the rarer targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
-# The pip of Debian 12 takes twice as long as a recent one. Either would compile on one processor,
-# and not the editable project. Large packages that no service imports are left uncompiled.
+# pip would compile on one processor, and not the editable project. Large packages that no service
+# imports are left uncompiled.
 $(STAMP): pyproject.toml constraints.txt .python-version
-	@$(PYTHON) -c 'import tomllib' 2>/dev/null || { echo "Holdfast needs Python 3.11 or later, and $(PYTHON) is older or missing." \
-		"Run 'apt-get install python3 python3-venv', or 'dnf install python3.11' and then make with PYTHON=python3.11." >&2; exit 1; }
+	@$(PYTHON) -c '$(USABLE)' >/dev/null 2>&1 || { echo "Holdfast needs Python $(NEEDED) or later, and $(PYTHON) is missing or older." \
+		"Install it, for example with uv, pyenv or micromamba, and put it on the PATH or name it with PYTHON=." >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "$(PYTHON) cannot make a virtual environment." \
-		"Run 'apt-get install python3-venv', or name another Python with PYTHON=." >&2; exit 1; }
+		"Run 'apt-get install python$(NEEDED)-venv', or name another Python with PYTHON=." >&2; exit 1; }
 	$(PYTHON) -m venv --clear $(VENV)
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile pip==26.3.1
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile --constraint constraints.txt -e '.[dev]'
+	$(PIP) --constraint constraints.txt orjson || { echo "orjson could not be installed. Its wheels need glibc 2.39;" \
+		"an older system, such as Debian 12, compiles it, which takes gcc and a current Rust from rustup." >&2; exit 1; }
+	$(PIP) --constraint constraints.txt -e '.[dev]'
 	$(BIN)/python -m compileall -q -j0 -x '/(mypyc?|pip|setuptools|selenium|trio|lexers)/' $(VENV)/lib services shared
 	touch $@
 
 # A newer tested set: the newest versions that pyproject.toml allows. Test it before you keep it.
-# One set serves every Python, so make it on Debian 12, whose 3.11.2 is the oldest.
-constraints: PYTHON = /usr/bin/python3
 constraints:
 	$(PYTHON) -m venv --clear .venv-newest
 	.venv-newest/bin/pip install --quiet --disable-pip-version-check -e '.[dev]'

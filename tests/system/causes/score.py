@@ -86,7 +86,8 @@ def headline(results):
 
 
 _METHOD = """
-`python -m tests.system.causes --keep` writes this page. It shows the last run of each row, in a real cluster of two hosts
+`python -m tests.system.causes --keep` writes this page.
+It shows the last run of each row, in a real cluster of two hosts
 and a witness on one machine with two cores. The expected [cause](../causes.md) and action in
 `tests/system/causes/table.py` are model-labelled. They were written down before the rows ran, and
 the product was then corrected against them. So the score shows that these cases work, and does not

@@ -2,8 +2,8 @@
 of Jepsen.
 
 Clients read and write blocks over NBD at any member that answers, the wrong one too. Every run is
-drawn from its seed: `make volumes VOLUME_RUNS=100 SEED=1`. Without network namespaces, which need root,
-the network between members is loopback and stays whole; the summary says so.
+drawn from its seed: `make volumes VOLUME_RUNS=100 SEED=1`. Without network namespaces, which
+need root, the network between members is loopback and stays whole; the summary says so.
 """
 
 import os

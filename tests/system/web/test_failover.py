@@ -4,6 +4,8 @@ import getpass
 import json
 from pathlib import Path
 
+import pytest
+
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from tests.support.cluster import RunningCluster, eventually

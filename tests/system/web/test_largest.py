@@ -10,6 +10,7 @@ import shutil
 from pathlib import Path
 
 import msgspec
+import pytest
 import tomlkit
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat

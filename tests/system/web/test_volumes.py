@@ -4,6 +4,8 @@ import asyncio
 import os
 from pathlib import Path
 
+import pytest
+
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from tests.support.cluster import eventually
 from tests.support.cluster_fixture import running
