@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from holdfast.ledger.client import ExchangeError, exchange
@@ -49,6 +50,13 @@ class Cluster:
     def output(self, *words):
         return output(*words, *self.state)
 
+    def switch_off(self):
+        """Cut the power of every machine. An orderly stop takes ten seconds, and is not tested."""
+        places = [path.name for path in self.folder.glob("state/places/*/")]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda place: holdfast("host", "kill", place, *self.state), places))
+        holdfast("down", *self.state)
+
     def ledger(self, method, path, body=None):
         url = re.search(r'url = "(.*)/healthz"', (self.folder / "cluster.toml").read_text())[1]
         status, answer = exchange(url, method, path, body, timeout=10)
@@ -75,7 +83,7 @@ def opened(*archives):
         try:
             yield cluster
         finally:
-            holdfast("down", *cluster.state)
+            cluster.switch_off()
             up.terminate()
             up.wait(WITHIN)
 

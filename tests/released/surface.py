@@ -12,14 +12,22 @@ from rich.console import Console
 from holdfast.console.cli import build
 
 ROOT = Path(__file__).parents[2]
-PUBLIC = ("holdfast.kinds.base.", "holdfast.kinds.section.", "holdfast.events.")
-TOOLING = re.compile(r"example|generate|asyncapi|reference|schema|field_table")
+IMPORTED = {
+    "kinds.base": None,
+    "kinds.section": ["ResourceSection", "Claim"],
+    "events.fields": ["Health"],
+    "workloads.footprint": ["Footprint"],
+}
+"""The names that docs/own-kind.md shows. None stands for all that the module defines."""
+RUN = """console failover_decider healthcheck ledger monitor notifier pod pod.host_programs recovery
+    storage_replication storage_replication.kept web web.files"""
+"""The modules that the manual, the units and compose.yaml run."""
 
 
 def commands(*command):
     """Each command, alone and with each flag that its help names."""
     console = Console(file=io.StringIO(), width=200, color_system=None)
-    app = build()
+    app = build(command)
     app.help_print(command, console=console)
     flags = set(re.findall(r"--[a-z][a-z-]+", console.file.getvalue())) - {"--help", "--version"}
     for flag in ["", *sorted(flags)]:
@@ -31,20 +39,18 @@ def commands(*command):
 
 
 def python_names():
-    """Lines `run MODULE` and `import MODULE NAME FIELD...`."""
-    for path in sorted(
-        path for top in ("services", "shared") for path in (ROOT / top).rglob("*.py")
-    ):
-        module = ".".join(path.relative_to(ROOT).with_suffix("").parts[1:])
-        if TOOLING.search(module):
-            continue
-        if '__name__ == "__main__"' in path.read_text("utf-8") or path.stem == "__main__":
-            yield f"run {module.removesuffix('.__main__')}"
-        module = module.removesuffix(".__init__")
-        if f"{module}.".startswith(PUBLIC):
-            for name, value in vars(importlib.import_module(module)).items():
-                if not name.startswith("_") and getattr(value, "__module__", "") == module:
-                    yield " ".join(["import", module, name, *fields(value)])
+    """Yield the lines `run MODULE` and `import MODULE NAME FIELD...`."""
+    yield from (f"run holdfast.{name}" for name in RUN.split())
+    for path, names in IMPORTED.items():
+        module = importlib.import_module(f"holdfast.{path}")
+        for name in names or defined_names(module):
+            yield " ".join(["import", module.__name__, name, *fields(getattr(module, name))])
+
+
+def defined_names(module):
+    for name, value in vars(module).items():
+        if not name.startswith("_") and getattr(value, "__module__", "") == module.__name__:
+            yield name
 
 
 def fields(value):
@@ -52,7 +58,7 @@ def fields(value):
 
 
 def record(folder):
-    (folder / "examples").mkdir(parents=True)
+    (folder / "examples").mkdir(parents=True, exist_ok=True)
     (folder / "cli.txt").write_text("\n".join(commands()) + "\n")
     (folder / "python.txt").write_text("\n".join(python_names()) + "\n")
     for file in (ROOT / "docs/examples").glob("*.toml"):

@@ -1,9 +1,11 @@
 """What a released version stored opens whole."""
 
+import contextlib
 import json
 import lzma
 import re
 import subprocess
+from pathlib import Path
 
 from tests.released import each
 from tests.released.cluster import eventually, holdfast, opened, output
@@ -18,13 +20,18 @@ def ids(record):
 
 
 @each("archive", "state.tar.xz")
-def test_a_cluster_has_every_entry_and_event(archive):
-    with opened(archive) as cluster:
-        assert len(eventually(cluster.entries)) == expected(archive, "ENTRIES")
-        eventually(lambda: cluster.output("audit", "verify"))
-        present = ids(cluster.output("events", "--since", "all", "--json"))
-    stored = ids(archive.with_name("record.jsonl").read_text("utf-8"))
-    assert len(stored & present) >= expected(archive, "EVENTS")
+def test_the_stored_clusters_of_a_release_open_whole(archive, tmp_path):
+    """The two clusters of a release mostly wait while they start, so they start together."""
+    applied, snapshot = archive.with_name("applied.tar.xz"), archive.with_name("snapshot.tar.xz")
+    with contextlib.ExitStack() as running:
+        demo = running.enter_context(opened(archive, *filter(Path.exists, [snapshot])))
+        if applied.exists():
+            cluster = running.enter_context(opened(applied))
+        check_entries_and_events(demo, archive)
+        if applied.exists():
+            eventually(lambda: check_applied_configurations(cluster))
+        if snapshot.exists():
+            check_restores(demo, archive.with_name("export.tar.xz"), tmp_path)
 
 
 @each("archive", "state.tar.xz", "applied.tar.xz")
@@ -40,29 +47,31 @@ def test_every_journal_replays(archive, tmp_path):
     assert (report["same"], report["readable"]) == (True, True)
 
 
-@each("archive", "applied.tar.xz")
-def test_applied_configurations_and_a_stop_are_kept(archive):
-    def as_it_was_left():
-        status = json.loads(holdfast("status", "--json", *cluster.state).stdout or "{}")
-        phases = {group["group"]: group["phase"] for group in status.get("groups", [])}
-        assert phases.get("first") == phases.get("second") == "active", status
-        assert phases.get("stopped") in ("held", "stopped"), status
-        assert "a second group" in cluster.output("config", "history")
-
-    with opened(archive) as cluster:
-        eventually(as_it_was_left)
+def check_entries_and_events(cluster, archive):
+    assert len(eventually(cluster.entries)) == expected(archive, "ENTRIES")
+    eventually(lambda: cluster.output("audit", "verify"))
+    present = ids(cluster.output("events", "--since", "all", "--json"))
+    stored = ids(archive.with_name("record.jsonl").read_text("utf-8"))
+    assert len(stored & present) >= expected(archive, "EVENTS")
 
 
-@each("snapshot", "snapshot.tar.xz")
-def test_a_snapshot_and_an_export_are_restored(snapshot, tmp_path):
-    export = tmp_path / "export.tar"
-    export.write_bytes(lzma.decompress(snapshot.with_name("export.tar.xz").read_bytes()))
-    with opened(snapshot.with_name("state.tar.xz"), snapshot) as cluster:
-        entries = eventually(cluster.entries)
-        assert len(entries) == expected(snapshot, "ENTRIES")
-        for source in (("--snapshot", "released"), ("--from", export)):
-            eventually(lambda: cluster.output("volume", "status"))
-            cluster.ledger("POST", "/entries", {"id": "later", "note": "a mistake"})
-            assert cluster.entries() != entries
-            cluster.output("volume", "restore", "ledger", "--yes", *source)
-            assert eventually(cluster.entries) == entries
+def check_applied_configurations(cluster):
+    """Check that the applied groups run, and that the one which an operator stopped does not."""
+    status = json.loads(holdfast("status", "--json", *cluster.state).stdout or "{}")
+    phases = {group["group"]: group["phase"] for group in status.get("groups", [])}
+    assert phases.get("first") == phases.get("second") == "active", status
+    assert phases.get("stopped") in ("held", "stopped"), status
+    assert "a second group" in cluster.output("config", "history")
+
+
+def check_restores(cluster, compressed_export, folder):
+    """Check that the stored snapshot and the stored export each undo a later write."""
+    export = folder / "export.tar"
+    export.write_bytes(lzma.decompress(compressed_export.read_bytes()))
+    entries = cluster.entries()
+    for source in (("--snapshot", "released"), ("--from", export)):
+        eventually(lambda: cluster.output("volume", "status"))
+        cluster.ledger("POST", "/entries", {"id": "later", "note": "a mistake"})
+        assert cluster.entries() != entries
+        cluster.output("volume", "restore", "ledger", "--yes", *source)
+        assert eventually(cluster.entries) == entries

@@ -1,4 +1,4 @@
-"""What a released version offered is still offered."""
+"""What the previous release offered is still offered, and every release's export verifies."""
 
 import importlib
 import importlib.util
@@ -28,7 +28,7 @@ def test_every_module_name_and_field_is_there(file):
             assert set(names[1:]) <= set(surface.fields(value)), value
 
 
-@each("file", "**/examples/*.toml")
+@each("file", "examples/*.toml")
 def test_a_cluster_file_is_accepted(file):
     output("config", "check", file)
 

@@ -272,7 +272,7 @@ async def audit_acknowledge(
     """Acknowledge that events are missing because a place lost its disk or was restored.
 
     Your signed request is kept in the event log. It covers exactly the place's gaps, forks,
-    restarted chains and missing or unsigned ends that `audit verify` finds now, and the
+    restarted chains and missing or unsigned ends that `audit verify --signed` finds now, and the
     missing causes. It does not cover altered events or later losses.
 
     The command exits with 0 if the loss is acknowledged or there is none, and 2 after an error.
