@@ -4,7 +4,7 @@ What was loaded last is kept, whole, in the service's state folder. A service th
 file cannot be used goes on with that: a typo must not cost what runs. Only a first start fails.
 
 Once somebody applied a configuration to the cluster (`holdfast.applied`), that is what counts.
-`holdfast.applied.local_settings` says what the place's own file still decides.
+The place's own file then decides only the layout (`holdfast.applied.local_file`).
 """
 
 import logging
@@ -12,14 +12,13 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.applied.local_settings import merged, overridden
+from holdfast.applied.local_file import edited_settings, original, with_own_layout
 from holdfast.applied.restarts import outstanding
 from holdfast.applied.signed import digest, named, unpack
-from holdfast.applied.stored import Home, Kept
+from holdfast.applied.stored import Home
 from holdfast.config import ClusterFile, claims
-from holdfast.config.comparison import Key
-from holdfast.config.live import LIVE
-from holdfast.config.load import load, understood
+from holdfast.config.live import LIVE, differing, layout
+from holdfast.config.load import load
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError
 from holdfast.local.files import replace_durably
@@ -27,6 +26,7 @@ from holdfast.local.state_folder import LOCK
 
 KEPT = "cluster.toml"
 READ_AGAIN = 3
+MAX_NAMED_KEYS = 3
 MEANWHILE = "until it is corrected, services start with the last valid one"
 _log = logging.getLogger("holdfast.config")
 
@@ -41,9 +41,9 @@ class InUse(msgspec.Struct, frozen=True):
     number: int = 0
     """That of the configuration which was applied; 0: it is the place's own file."""
     over: int = 0
-    """That of the configuration over which the place's own file counts."""
+    """That of the configuration whose layout differs from that of the place's own file."""
     overridden: tuple[str, ...] = ()
-    """The keys in which it does."""
+    """The keys of the layout that differ."""
 
 
 def in_use(
@@ -106,7 +106,7 @@ def _conflict(cluster: ClusterFile) -> str:
 
 
 def _applied(home: Home | None, own: InUse | None) -> InUse | None:
-    """What was applied to the cluster, if anything was, with what `own` overrides.
+    """What was applied to the cluster, if anything was, with the layout of `own`.
 
     Raises HoldfastError.
     """
@@ -118,26 +118,17 @@ def _applied(home: Home | None, own: InUse | None) -> InUse | None:
     applied = InUse(cluster, text=text, number=kept.configuration.number)
     if own is None or not own.text:
         return applied
-    return with_overrides(applied, own, overridden(cluster, own.cluster, _base(kept, own)))
+    return with_layout(applied, own)
 
 
-def with_overrides(applied: InUse, own: InUse, keys: list[Key]) -> InUse:
-    """`applied` with these keys as `own` has them. Raises ConfigError if they do not fit in."""
+def with_layout(applied: InUse, own: InUse) -> InUse:
+    """Return `applied` with the layout of `own`. Raises ConfigError if that does not fit in."""
+    keys = differing(layout(applied.cluster), layout(own.cluster))
     if not keys:
         return applied
-    cluster, text = merged(applied.text, own.text, keys)
+    cluster, text = with_own_layout(applied.text, own.text, keys)
     named_keys = tuple(".".join(key) for key in keys)
     return InUse(cluster, text=text, over=applied.number, overridden=named_keys)
-
-
-def _base(kept: Kept, own: InUse) -> ClusterFile | None:
-    """The place's file as it was when the kept configuration arrived, if that is known."""
-    if digest(own.text) == kept.own:
-        return own.cluster
-    try:
-        return understood(unpack(kept.own_packed), KEPT).cluster
-    except HoldfastError:
-        return None
 
 
 def _last(folder: Path, error: HoldfastError) -> InUse | None:
@@ -214,16 +205,18 @@ class Watched:
             return own  # each service reports that it cannot use what was applied
 
     def _edited(self, own: InUse, used: InUse) -> str:
-        """That somebody changed it, and did not apply it. What was applied elsewhere is no fault
-        of a file that is as it was then, and neither is an edit that overrides."""
+        """Report an edit that nobody applied. An old file, or a new layout alone, is no fault."""
         kept = self._home.read() if self._home else None
         if kept is None or digest(own.text) in (kept.own, kept.configuration.digest):
             return ""
-        unedited = [_live(one) for one in (used.cluster, _base(kept, own)) if one is not None]
-        if used.overridden and _live(own.cluster) in unedited:
+        base = original(kept, own.cluster, own.text)
+        keys = [".".join(key) for key in edited_settings(used.cluster, own.cluster, base)]
+        unedited = [_live(one) for one in (used.cluster, base) if one is not None]
+        if used.overridden and not keys and _live(own.cluster) in unedited:
             return ""
+        where = f" in {', '.join(keys[:MAX_NAMED_KEYS])}" if keys else ""
         return (
-            f"{self._file} was changed, but {named(kept.configuration)} is in use: "
+            f"{self._file} was changed{where}, but {named(kept.configuration)} is in use: "
             f"`holdfast config apply {self._file}` makes it the cluster's, `holdfast config show` "
             "prints the one in use"
         )

@@ -10,10 +10,10 @@ import msgspec
 
 from holdfast import ids
 from holdfast.applied import restarts
-from holdfast.applied.cluster_file import InUse, keep, one_line, with_overrides
+from holdfast.applied.cluster_file import InUse, keep, one_line, with_layout
 from holdfast.applied.signed import unpack
 from holdfast.applied.stored import Home
-from holdfast.config.live import differing, layout, needing_restart, read_at_start
+from holdfast.config.live import needing_restart, read_at_start
 from holdfast.errors import HoldfastError
 from holdfast.local import ticks
 from holdfast.wire.configurations import Loaded
@@ -124,5 +124,4 @@ class ConfigFollower:
         self._read = configuration.number
         cluster = self._home.judged(configuration)
         applied = InUse(cluster, text=unpack(configuration.packed), number=configuration.number)
-        keys = differing(layout(cluster), layout(self._used.cluster))
-        return with_overrides(applied, self._used, keys)
+        return with_layout(applied, self._used)

@@ -24,7 +24,7 @@ class Kept(msgspec.Struct, frozen=True, kw_only=True):
     configuration: Configuration
     own: str = ""
     own_packed: bytes = b""
-    """That file itself, which tells later edits from old content. Earlier versions kept none."""
+    """That file itself, which tells later edits from old content."""
 
 
 _decoder = msgspec.json.Decoder(Kept)

@@ -237,7 +237,7 @@ def _configured(node: NodeStatus, leaders: int) -> str:
     uses = f"configuration {node.configuration}" if node.configuration else "its own cluster file"
     other = f"configuration {leaders}" if leaders else "the file of its place"
     why = node.configuration_problem or (
-        "it has not arrived there yet, or an edit of a local cluster file overrides it"
+        "it has not arrived there yet, or a local cluster file has other machines or voters"
     )
     return f"node {node.node} uses {uses}, the leader {other}: {why}"
 

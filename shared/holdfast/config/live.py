@@ -17,7 +17,7 @@ from holdfast.config.problem import Problem
 from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
 
 LIVE = ("groups", "notifications", "monitor", "web", "unprotected")
-"""The sections that only `config apply` changes, never a place's own file."""
+"""The sections that only `config apply` changes, and `deploy` does not."""
 _OF_CLUSTER, _OF_PLACE = ("name", "voters", "next_voters"), ("address", "addresses", "bus")
 _OF_WITNESS = (*_OF_PLACE, "runs_as", "rescue_port")
 _WAYS = {

@@ -221,7 +221,7 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     configuration: int = 0
     """The one that the leader uses."""
     overridden: list[str] = []
-    """The keys in which the file of the leader's place overrides the applied configuration."""
+    """The keys of the layout in which the leader's own file overrides the applied configuration."""
     volumes: list[VolumeStatus] = []
     loading: bool = False
     """The leader is new and has not read the records yet: it refuses requests about groups."""

@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from holdfast.applied.local_settings import overridden
 from holdfast.client.findings import findings
 from holdfast.config import capacity, check, live, machines
 from holdfast.config.model import ClusterFile, FenceDevice
@@ -147,8 +146,7 @@ def test_a_witness_may_run_on_a_node() -> None:
     file = changed(plain, gamma={"machine": "alpha"})
     assert machines.named(file) == {"alpha": ["alpha", "gamma"]}
     assert not machines.is_guest(file, "alpha")
-    assert (live.fixed(plain, file), overridden(file, plain, plain)) == ([], [])
-    assert overridden(plain, file, plain) == [("witnesses", "gamma", "machine")]
+    assert live.fixed(plain, file) == []
     (problem,) = [
         one for one in check.problems(changed(file, alpha={"machine": "m"})) if "machine" in one.key
     ]

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from holdfast.applied.local_settings import overridden
+from holdfast.applied.local_file import edited_settings
 from holdfast.client import configurations
 from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
@@ -141,7 +141,7 @@ async def _wanted(rollout: Rollout) -> tuple[str, bool]:
         raise ConfigError(file, problems)
     cluster = await rollout.cluster()
     base = await _older_base(rollout, in_use)
-    if not overridden(old, new, base):
+    if not edited_settings(old, new, base):
         if not same(old, new):
             report(
                 f"the configuration in use stays; the file that differs is kept as {file}.before"

@@ -177,7 +177,7 @@ class Verifier:
         """Why a text that is not that of the `newest` known configuration cannot be in use."""
         if not newest or (found.signed is not None and found.number > newest):
             return ""
-        if not found.number:  # places' own files override layout and settings, but no more
+        if not found.number:  # places' own files give the layout, but never groups or channels
             with contextlib.suppress(HoldfastError):
                 if _live(trusted(await self.examine(newest))) == _live(found):
                     return ""

@@ -4,9 +4,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from holdfast.applied.local_settings import overridden
+from holdfast.applied.local_file import edited_settings
 from holdfast.client.recording import record_reason
 from holdfast.client.terminal import report
+from holdfast.config.live import fixed
 from holdfast.console.deploy import machine
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, side_by_side
@@ -74,6 +75,7 @@ async def _examine(rollout: Rollout, name: str, *, all_stale: bool) -> tuple[str
         place.stale = [one for one in stale if one != machine.WORKLOADS]
     if place.stale:
         return f"restarts {', '.join(place.stale)}", place
-    if overridden(parsed(place.found["text"]), parsed(rollout.text), None):
+    theirs, ours = parsed(place.found["text"]), parsed(rollout.text)
+    if fixed(theirs, ours) or edited_settings(theirs, ours, None):
         return "has other settings than this folder: see `holdfast config plan`", place
     return "needs no restart", place

@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 
-from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
 from holdfast.client.arguments import LONGEST_REASON
 from holdfast.client.presence import heard
@@ -379,7 +378,7 @@ def _not_fallen_back(
     Earlier versions fall back to a place's own file when that lacks an applied volume.
     """
     ours, theirs = own.cluster(), applied.cluster()
-    if not overridden(theirs, ours, None):
+    if not fixed(theirs, ours):
         return applied
     if ours.groups.keys() != theirs.groups.keys():
         raise HoldfastError(

@@ -341,7 +341,7 @@ class Configurations:
             kept = None
         if kept is not None and kept.configuration.number >= latest.number:
             return
-        # A file that was edited since this decider started is still to take effect.
+        # A file that was edited since this decider started is still reported as edited.
         known = {digest(self._own_at_start), latest.digest}
         known |= {kept.own, kept.configuration.digest} if kept is not None else set()
         new = Kept(configuration=latest)

@@ -115,31 +115,27 @@ def test_a_file_that_is_merely_old_overrides_nothing(place: Place, keep) -> None
 
 
 @pytest.mark.parametrize("keep", [Place.keep, Place.keep_as_released])
-def test_an_edit_of_an_old_file_overrides_that_setting_alone(place: Place, keep) -> None:
-    keep(place, place.with_shop() + VOLUME)
+def test_an_edited_setting_has_no_effect_and_is_reported(place: Place, keep) -> None:
+    applied = place.with_shop() + VOLUME
+    keep(place, applied)
     place.file.write_bytes(fast(place.own))
     used = place.used()
-    assert (used.number, used.over, used.overridden) == (0, 1, ("cluster.profile",))
-    assert used.cluster == understood(fast(place.with_shop()) + VOLUME, "").cluster
-    assert understood(used.text, "").cluster == used.cluster
-    following = ConfigFollower(place.home, place.service, used, "alpha")
-    assert following.poll() is None
-    assert following.problem == "", "somebody wanted it so"
+    assert (used.number, used.text, used.overridden) == (1, applied, ())
+    watched = Watched(place.file, "alpha", home=place.home)
+    assert "cluster.profile" in watched.problem()
+    place.keep(fast(place.own), number=2)
+    assert watched.problem() == ""
 
 
-def test_an_edit_does_not_bring_back_the_other_settings_of_an_old_file(place: Place) -> None:
+def test_of_an_edited_file_only_the_layout_counts(place: Place) -> None:
     place.keep(place.with_shop() + TELEMETRY)
-    place.file.write_bytes(fast(place.own))
-    assert place.used().cluster.telemetry.endpoint
-    assert Watched(place.file, "alpha", home=place.home).problem() == ""
-
-
-def test_an_edited_copy_of_the_applied_one_keeps_its_comments(place: Place) -> None:
-    place.keep(place.with_shop() + VOLUME)
-    larger = place.with_shop() + VOLUME.replace(b"8MiB", b"16MiB")
-    place.file.write_bytes(larger)
-    used = place.used()
-    assert (used.text, used.overridden) == (larger, ("volumes.data",))
+    watched = Watched(place.file, "alpha", home=place.home)
+    place.file.write_bytes(place.own + GAMMA)
+    assert watched.problem() == ""
+    place.file.write_bytes(fast(place.own) + GAMMA)
+    assert place.used().cluster == understood(place.with_shop() + TELEMETRY + GAMMA, "").cluster
+    assert "cluster.profile" in watched.problem()
+    assert "telemetry" not in watched.problem()
 
 
 def test_the_places_are_those_of_the_file_and_the_groups_those_applied(place: Place) -> None:

@@ -1,22 +1,38 @@
-"""What a place's own cluster file overrides in the applied configuration. Pure.
+"""Compares a place's own cluster file with the applied configuration. Pure.
 
-The layout always comes from the place's file. Another setting does only if somebody has edited it
-there since the configuration was applied: a file that is merely old overrides nothing.
+The layout always comes from the place's file, because the bus is built from it. Every other setting
+comes from the applied configuration, and an edit of one in the file is only reported.
 """
 
 import copy
 from collections.abc import Collection
 from typing import Any
 
+from holdfast.applied.signed import digest, unpack
+from holdfast.applied.stored import Kept
 from holdfast.config import ClusterFile
 from holdfast.config.comparison import Key, same
-from holdfast.config.live import differing, layout, settings
+from holdfast.config.live import differing, settings
 from holdfast.config.load import understood
 from holdfast.config.model import VolumeResource
+from holdfast.errors import HoldfastError
 
 
-def overridden(applied: ClusterFile, own: ClusterFile, base: ClusterFile | None) -> list[Key]:
-    """`base`: the place's file as it was when `applied` arrived; None if that is not known."""
+def original(kept: Kept, own: ClusterFile, text: bytes) -> ClusterFile | None:
+    """Return the place's file as it was when the kept configuration arrived, if that is known."""
+    if digest(text) == kept.own:
+        return own
+    try:
+        return understood(unpack(kept.own_packed), "the earlier cluster file").cluster
+    except HoldfastError:
+        return None
+
+
+def edited_settings(applied: ClusterFile, own: ClusterFile, base: ClusterFile | None) -> list[Key]:
+    """Return the settings in which `own` differs from `applied`, and not merely by being older.
+
+    `base` is what `own` was made from; None if that is not known.
+    """
     ours, theirs = settings(own), settings(applied)
     before = theirs if base is None else settings(base)
     hosts = applied.nodes.keys() & own.nodes.keys()
@@ -37,11 +53,11 @@ def overridden(applied: ClusterFile, own: ClusterFile, base: ClusterFile | None)
         return key in theirs
 
     edited = [key for key in differing(theirs, ours) if not same(ours.get(key), before.get(key))]
-    return [*differing(layout(applied), layout(own)), *filter(counts, edited)]
+    return list(filter(counts, edited))
 
 
-def merged(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFile, bytes]:
-    """The applied text with these keys as `own` has them. Raises ConfigError."""
+def with_own_layout(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFile, bytes]:
+    """Return the applied text with these keys of the layout from `own`. Raises ConfigError."""
     # Few starts need the writer, and a restarting service has little time.
     import tomlkit
 
@@ -53,7 +69,7 @@ def merged(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFi
         if isinstance(group["nodes"], list):
             group["nodes"] = [name for name in group["nodes"] if name in tree["nodes"]]
     text = tomlkit.dumps(tree).encode()
-    cluster = understood(text, "the applied configuration with this place's settings").cluster
+    cluster = understood(text, "the applied configuration with this place's layout").cluster
     return (cluster, own) if same(cluster, ours.cluster) else (cluster, text)  # for its comments
 
 
