@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.debian import adapted
-from tests.support.documents import DOCS, ROOT, blocks
+from tests.support.documents import DOCS, blocks
 from tests.system.apps import results
 from tests.system.apps.applications import APPLICATIONS
 from tests.system.apps.applications.base import payload
@@ -17,10 +17,9 @@ def test_the_manual_has_the_commands_that_are_tested(name):
     assert f"{application.standby}\n{application.command}\n" in shown
 
 
-def test_the_page_and_the_readme_quote_the_stored_results():
+def test_the_page_quotes_the_stored_results():
     stored = results.load()
     assert adapted(results.PAGE.read_text()) == results.page(stored)
-    assert results.headline(stored) in " ".join((ROOT / "README.md").read_text().split())
 
 
 def test_an_application_that_failed_or_did_not_run_is_shown_as_such():

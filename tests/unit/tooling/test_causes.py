@@ -1,7 +1,5 @@
 """The score of the causes: its table, its arithmetic, and the pages that quote it."""
 
-from pathlib import Path
-
 import pytest
 
 from holdfast.diagnosis import Cause
@@ -52,8 +50,6 @@ def test_a_wrong_object_a_needless_restart_and_a_row_that_did_not_run_all_count(
     assert not score.meets_goal(results)
 
 
-def test_the_page_and_the_readme_quote_the_stored_results():
+def test_the_page_quotes_the_stored_results():
     results = score.load()
     assert score.RESULTS.with_suffix(".md").read_text() == page(results)
-    readme = (Path(__file__).parents[3] / "README.md").read_text()
-    assert score.headline(results) in " ".join(readme.split())

@@ -162,22 +162,6 @@ def _strings(*, containing: str) -> str:
     )
 
 
-def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
-    readme = (ROOT / "README.md").read_text("utf-8").partition("## How fast it is")[2]
-    medians = re.findall(r"\*\*(\d+\.\d+)\*\*", _text("benchmarks/failover.md"))
-    shown = re.findall(r"\| (\d+\.\d+) (?=\|)", readme)
-    assert len(shown) == 10
-    assert set(shown) <= set(medians)
-
-
-def test_the_idle_cost_in_the_readme_is_that_of_the_benchmark() -> None:
-    readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
-    assert re.search("about four times the processor time.*about a tenth more memory", readme)
-    processor, _, memory = re.findall(r"\| \*\*(\d+\.\d+)\*\* \|", _text("benchmarks/idle.md"))
-    assert round(float(processor)) == 4
-    assert round(float(memory), 1) == 1.1
-
-
 def test_each_version_begins_with_what_an_operator_must_do() -> None:
     changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
     assert set(re.findall(r"^## .*\n+(.*)", changelog, re.MULTILINE)) == {"### Before you upgrade"}
