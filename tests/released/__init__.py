@@ -4,6 +4,9 @@ from pathlib import Path
 
 import pytest
 
+(PREVIOUS,) = (file.parent.name for file in Path(__file__).parent.glob("*/cli.txt"))
+"""The commit of the previous release, which is the only one with a recorded surface."""
+
 
 def each(argument, *patterns):
     """Runs a test with each released file of those patterns."""

@@ -50,9 +50,6 @@ async def test_no_failover_without_the_key_and_one_with_it(tmp_path):
             "decision_refused", since=since, timeout=WITHIN, rule="fence_unproven"
         )
         assert REASON in refusal.data["reason"]
-        code, said = await holdfast("config", "apply", str(accepting), "--yes")
-        assert code != 0
-        assert "`accept_unproven_off` needs 1.1.0 on every place" in said
         assert (await cluster.group()).owner == first
         assert (await holdfast("fence", "confirm", first))[0] == 0
         await cluster.wait_active(on=second, timeout=WITHIN)

@@ -73,11 +73,12 @@ def figures(site: Site, times: Times) -> str:
     )
 
 
-def run(steps: list[Step], released: str, title: str, again: str) -> int:
+def run(steps: list[Step], title: str, again: str) -> int:
     versions = {step.after.version for step in steps}
+    (released,) = builds.RELEASED
     software = {one: builds.build(released if one == "released" else one) for one in versions}
     if "released" in versions:
-        title, again = f"{title}, from {released}", f"{again} RELEASED={released}"
+        title = f"{title}, from {released}"
     folder = Path(tempfile.mkdtemp(prefix="holdfast-year-"))
     folder.chmod(0o755)
     if any(step.name in ("reinstall_package", "upgrade_package", "install_late") for step in steps):
@@ -120,9 +121,6 @@ def main() -> int:
     parser.add_argument("--steps", type=int, default=100)
     parser.add_argument("--part", action="store_true", help="the short fixed sequence")
     parser.add_argument("--only", default="", help="these steps, as printed, between semicolons")
-    parser.add_argument(
-        "--released", choices=builds.RELEASED, default="0.1.0", help="the version to upgrade from"
-    )
     parser.add_argument("--list", action="store_true", help="print the steps, and run nothing")
     given = parser.parse_args()
     if text := plans.PART if given.part else given.only:
@@ -140,7 +138,7 @@ def main() -> int:
         say(f"cannot run: {why}")
         return 2
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    return run(steps, given.released, title, again)
+    return run(steps, title, again)
 
 
 sys.exit(main())

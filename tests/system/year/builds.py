@@ -9,25 +9,8 @@ from holdfast.console.deploy.bundle import read_package
 from tests.support.cache import cached, run
 from tests.support.wheels import PINNED, PYTHON, of_checkout, of_commit
 
-RELEASED = {
-    "0.1.0": "d95c622",
-    "0.2.0": "9398011b",
-    "0.3.0": "bc0269f0",
-    "0.4.0": "2a053b62",
-    "0.4.1": "fcba9104",
-    "0.5.0": "1fec7e31",
-    "0.6.0": "017fa9b7",
-    "0.7.0": "73ac7cda",
-    "0.7.1": "881eff39",
-    "0.8.0": "a94ba266",
-    "0.8.1": "d2347a1a",
-    "0.8.2": "2601af44",
-    "0.8.3": "353d7c8e",
-    "0.8.4": "1521b4b1",
-    "1.0.0": "239e8530",
-    "1.1.0": "bae6ba08",
-}
-"""The commit of each version that a year can begin with, the oldest first."""
+RELEASED = {"1.1.0": "bae6ba08"}
+"""The previous release, with which a year begins, and its commit."""
 _EXTRAS = "[host,web]"
 _ANYWHERE = """#!/bin/sh
 ""\"exec" "$(dirname "$(readlink -f "$0")")/python" "$0" "$@" #""\"

@@ -84,7 +84,6 @@ class Site(DeployedSite[ContainerHost]):
         """Commands that notifications named."""
         self.removed: set[str] = set()
         """Names of groups that were once removed."""
-        self.database_before_upgrade: Mapping[str, str] = {}
         self.lost_disks: set[str] = set()
         self.restored_disks: set[str] = set()
         """Hosts that went back to a snapshot."""

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from holdfast.console.config import versions
 from holdfast.console.protect import idle_data, plan_text, result
 from holdfast.console.protect.draft import appended, with_keys
 from holdfast.console.protect.observation import of_the_system
@@ -98,10 +97,10 @@ def test_the_command_of_a_finding_keeps_a_name_as_text():
     assert shlex.split(sentence.split("`")[1])[-2:] == ["--data", "/srv/a; b"]
 
 
-def test_a_new_key_needs_the_new_version_everywhere():
+def test_a_key_is_added_behind_the_existing_text():
     new = with_keys(PROTECTED.text, "db", {"host_name": "alpha"}, "db-1")
     assert new.text.startswith(FILE.rstrip())
-    assert versions.first_used(PROTECTED.text, new.text) == ["resources[systemd].host_name"]
+    assert b'host_name = "alpha"' in new.text
 
 
 def test_the_result_says_that_nobody_would_be_told():

@@ -1,9 +1,9 @@
-"""Tells which version first knew each key of the cluster file, and refuses keys that come too soon.
+"""Refuses a key of the cluster file that the previous release lacks, until every place knows it.
 
 A place that cannot read one configuration follows none of the later ones. So the first use of a new
 key needs the word of every place.
 
-`released_keys.toml` is generated from the models of the released versions. A key that it lacks is
+`released_keys.toml` is generated from the model of the previous release. A key that it lacks is
 new in this version. Keys are named by their table, as in `nodes.fence.agent`,
 `resources[systemd].triggers`, `checks[handshake]` and `cluster.profile=fast`.
 """
@@ -23,22 +23,14 @@ from holdfast.config.load import understood
 from holdfast.config.model import Check, ClusterFile
 
 RELEASED_KEYS = Path(__file__).with_name("released_keys.toml")
-_ASSUMED = "0.5.0"
-"""Every place is assumed to know the keys of this version. Commands such as `unprotect` write them,
-and must work while a place is down."""
-
-
-def since(key: str) -> str:
-    """Return the first version that knows a key."""
-    return _released().get(key) or metadata.version("holdfast")
 
 
 def first_used(old: bytes, new: bytes) -> list[str]:
-    """Return the keys of `new` that need a later version than `old` does, the newest last."""
-    known = max(map(_rank, [_ASSUMED, *map(since, used(old))]))
-    later = {key: rank for key in used(new) if (rank := _rank(since(key))) > known}
-    outermost = (key for key in later if key.rpartition(".")[0] not in later)
-    return sorted(outermost, key=later.__getitem__)
+    """Return the new keys of `new`, unless `old` has one: then every place knows them all."""
+    if not _released().issuperset(used(old)):
+        return []
+    keys = [key for key in used(new) if key not in _released()]
+    return [key for key in keys if key.rpartition(".")[0] not in keys]
 
 
 def refusals(
@@ -46,7 +38,7 @@ def refusals(
 ) -> Iterator[str]:
     """Yield why `keys` cannot be used yet. `problems` has the objections of the places that answer.
 
-    An earlier version sends no code for an unknown key, but its objection names that key.
+    The previous release sends no code for an unknown key, but its objection names that key.
     """
     for place in places if keys else ():
         if place not in problems:
@@ -100,13 +92,8 @@ def _keys(value: Any, kind: inspect.Type, key: str) -> Iterator[str]:
 
 
 @cache
-def _released() -> dict[str, str]:
-    added = tomllib.loads(RELEASED_KEYS.read_text("utf-8"))
-    return {key: version for version, keys in added.items() for key in keys.split()}
-
-
-def _rank(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)[:3]]
+def _released() -> frozenset[str]:
+    return frozenset(tomllib.loads(RELEASED_KEYS.read_text("utf-8"))["keys"].split())
 
 
 def _word(key: str) -> str:
@@ -115,4 +102,4 @@ def _word(key: str) -> str:
 
 
 def _needs(key: str) -> str:
-    return f"`{_word(key)}` needs {since(key)} on every place"
+    return f"`{_word(key)}` needs {metadata.version('holdfast')} on every place"

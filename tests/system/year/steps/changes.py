@@ -75,13 +75,12 @@ def protect(site: Site, group: str) -> None:
 
 @step(0, after=lambda model: model.configured(size=FIRST_SIZE))
 def add_database(site: Site) -> None:
-    """By hand, which the released version needs."""
+    """Write the group by hand, which `move_database` leaves to `protect`."""
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
     _create_database(site)
     lab.run("mv", f"{alpha.root}{data}/{POSTGRESQL}", f"{site.folder}/data")
     # A new file system is refused on a mount point that has files.
     site.machines["beta"].run(f"mv {data}/{POSTGRESQL} {data}-{POSTGRESQL}.old")
-    _make_folder_of_volumes(site)
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
     files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
     store = {"kind": "volume", "volume": VOLUME}
@@ -94,12 +93,7 @@ def add_database(site: Site) -> None:
 
     site.apply(add_volume)
 
-    def mounted() -> list[str]:
-        return [one for one in HOSTS if site.machines[one].does(f"mountpoint {data}")[0] == 0]
-
-    if site.model.version == "released":  # its `apply` does not wait
-        site.until("mounted", mounted)
-    hosts = mounted()
+    hosts = [one for one in HOSTS if site.machines[one].does(f"mountpoint {data}")[0] == 0]
     assert len(hosts) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
     site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/{POSTGRESQL}")
     unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
@@ -112,7 +106,6 @@ def add_database(site: Site) -> None:
 def move_database(site: Site) -> None:
     """In place of `add_database`."""
     _create_database(site)
-    _make_folder_of_volumes(site)
     site.machines["alpha"].run(f"systemctl daemon-reload && systemctl start {UNITS['database']}")
     protect_database(site, "alpha")
 
@@ -124,13 +117,6 @@ def protect_database(site: Site, host: str) -> None:
     flags = "--group database --yes" + " --nodes alpha,beta" * site.model.third_host
     site.desk.run(f"ssh root@{site.machines[host].address()} {command} {flags}")
     site.reread()
-
-
-def _make_folder_of_volumes(site: Site) -> None:
-    # These versions leave the folder to the operator.
-    if site.builds[site.model.version].version in ("0.1.0", "0.2.0"):
-        for host in HOSTS:
-            site.machines[host].run("install -d -m 0700 /var/lib/holdfast-volumes")
 
 
 def _create_database(site: Site) -> None:
@@ -246,13 +232,8 @@ def rollback(site: Site) -> None:
     lambda model: model.configured(size=model.size + GROWTH),
 )
 def grow(site: Site) -> None:
-    size, flags = f"{site.model.size}MiB", ""
-    # The manual: what 0.1.0 has mounted grows at the group's next start.
-    not_restarted = site.view.runs["database"] == site.database_before_upgrade
-    if not_restarted and site.builds["released"].version == "0.1.0":
-        site.disturbs(groups=["database"])
-        flags = "--restart database"
-    site.apply(lambda file: file["volumes"][site.volume].update(size=size), flags)
+    size = f"{site.model.size}MiB"
+    site.apply(lambda file: file["volumes"][site.volume].update(size=size))
 
 
 @step(2, after=lambda model: model.configured(fence_timeout=model.fence_timeout + 1))

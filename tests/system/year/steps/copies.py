@@ -11,7 +11,6 @@ from tests.support import disks
 from tests.system.year.model import DATA, HOSTS, Model
 from tests.system.year.site import Site
 from tests.system.year.steps.accidents import lose, reboot
-from tests.system.year.steps.routine import switchover
 from tests.system.year.table import each, step, when
 
 FILE = f"{DATA}/year"
@@ -108,8 +107,6 @@ def restore_snapshot(site: Site, rebooted: bool) -> None:
 @step(1, lambda model: each(on=("owner", "standby") if served(model) else ()), planned=False)
 def repair_damage(site: Site, on: str) -> None:
     """A block of one copy rots. It is found and repaired; the repair is undone and done again."""
-    if site.view.runs["database"] == site.database_before_upgrade:
-        switchover(site, "database")  # the manual: a released data path cannot undo a repair
     owner, standby = owner_and_standby(site)
     damaged, sound = (owner, standby) if on == "owner" else (standby, owner)
     content = _write_file(site)

@@ -132,16 +132,11 @@ def doctor(site: Site) -> None:
     after=lambda model: replace(model, version="present"),
 )
 def upgrade(site: Site) -> None:
-    site.database_before_upgrade = site.view.runs["database"]
     site.use(site.model.version)
     site.disturbs(places=site.model.places)
     lines = json.loads(site.desk.run("holdfast doctor --json || true"))["lines"]
-    # The services of 0.1.0 do not answer the doctor.
-    expected = "skip" if site.builds["released"].version == "0.1.0" else "pass"
-    assert [one["result"] for one in lines if one["check"] == "places"] == [expected], lines
-    report = json.loads(site.desk.run("holdfast audit verify --no-signed --json 2>audit.err"))
-    unsigned = site.builds["released"].version < "0.5.0"
-    assert not unsigned or all(one["unsigned"] for one in report["producers"]), report
+    assert [one["result"] for one in lines if one["check"] == "places"] == ["pass"], lines
+    site.desk.run("holdfast audit verify --no-signed")
     site.desk.run("holdfast upgrade wheels")
     release = site.builds[site.model.version].release
     for place in site.model.places:
