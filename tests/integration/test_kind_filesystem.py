@@ -246,7 +246,7 @@ def test_an_xfs_volume_mounts_beside_its_image(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "type", ["xfs", "btrfs"]
-)  # ext4 needs CAP_SYS_RESOURCE: see tests/system/lab
+)  # ext4 needs CAP_SYS_RESOURCE: see tests/system/storage
 def test_it_grows_with_its_volume_in_use_and_at_a_start(tmp_path: Path, type: str) -> None:
     need_mounts("nbdfuse", "fusermount3", "nbdinfo", f"mkfs.{type}")
     if not supported(type):

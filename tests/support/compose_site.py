@@ -1,34 +1,56 @@
-"""Machines with a docker engine and an sshd each, and the workstation that deploys to them."""
+"""Debian containers with a Docker engine each, and the workstation that deploys to them."""
 
 import contextlib
+import shlex
+import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-import pytest
-
-from tests.support import machine
+from tests.hosts.container import DebianContainer
+from tests.hosts.host import machines
+from tests.hosts.images import minimal
+from tests.support import lab
 from tests.support.containers import docker
+from tests.support.debian import DOCKER
 from tests.support.deployed_site import DeployedSite
-from tests.support.lab import Lab, unusable
-from tests.support.machine import Machine
 
 PLACES = (
-    "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3 "
+    "--node alpha=10.9.0.1 --node beta=10.9.0.2 --witness witness=10.9.0.3 "
     "--lease-only --profile tolerant"
 )
 """The flags of `holdfast init` for the usual machines, which share a processor."""
 
 
-class ComposeSite(DeployedSite[Machine]):
+PACKAGES = (*DOCKER, "docker-compose", "curl", "iproute2", "procps")
+"""The hosts lack the programs for volumes, which the image must bring."""
+
+
+class DockerHost(DebianContainer):
+    capabilities = f"{DebianContainer.capabilities},CAP_SYS_MODULE"
+    loses_unsynced_writes = False  # Docker does not sync the files of a new container
+
+    def docker(self, *arguments: str) -> str:
+        return self.run(shlex.join(["docker", *arguments]))
+
+    def compose(self, *arguments: str) -> str:
+        """Run Compose in the project of Holdfast's bundle."""
+        return self.run(f"cd /etc/holdfast; docker-compose {shlex.join(arguments)}")
+
+    def runs(self, name: str) -> bool:
+        """Return whether a container with this word in its name runs."""
+        return name in self.docker("ps", "--format", "{{.Names}}")
+
+    def journal(self) -> str:
+        """Return the end of every container's log."""
+        return self.does("docker ps -a --format '{{.Names}}' | xargs -rtn1 docker logs --tail=25")[
+            1
+        ]
+
+
+class ComposeSite(DeployedSite[DockerHost]):
     within = 240.0
     lines_shown = 300
-
-    def __init__(self, folder: Path, lab: Lab, names: Sequence[str]) -> None:
-        super().__init__(
-            folder, [Machine(name, folder / name, lab) for name in names], lab.observer
-        )
-        self.lab = lab
 
     def images(self, name: str) -> dict[str, set[str]]:
         """By image, the Compose services that run from it on a machine."""
@@ -61,18 +83,21 @@ def derived(image: str, tag: str) -> str:
 def compose_site(
     folder: Path, images: Sequence[str], names: Sequence[str] = ("alpha", "beta", "witness")
 ) -> Iterator[ComposeSite]:
-    """Switched on, with these images. Skips where there can be no such machines."""
-    if reason := machine.missing() or unusable():
-        pytest.skip(reason)
+    """The hosts run, and have these images. The calling thread is in their network."""
     saved = folder / "images.tar"
-    docker("save", "--output", str(saved), *images, timeout=300)
-    with Lab.make(names) as lab, contextlib.ExitStack() as stack:
-        site = ComposeSite(folder, lab, names)
-        for one in site.places:
-            stack.callback(one.kill)
-            one.start()
-            one.shell(site.desk.sshd)
-        with site.in_use():
-            site.on_each(lambda one: one.load(saved), site.places)
+
+    def set_up(host: DockerHost) -> None:
+        host.new_disk(minimal(*PACKAGES))
+        host.share_checkout()  # for `holdfast join`
+        host.boot()
+        host.run("systemctl enable --now docker")
+        shutil.copy(saved, host.files / "root")
+        host.run("docker load --quiet --input images.tar; rm images.tar")
+
+    with machines(folder, *names, kind=DockerHost) as hosts:
+        docker("save", "--output", str(saved), *images, timeout=300)
+        site = ComposeSite(folder, hosts, hosts[0].namespace)
+        with lab.inside(hosts[0].namespace), site.in_use():
+            site.on_each(set_up, hosts)
             saved.unlink()
             yield site

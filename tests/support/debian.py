@@ -15,6 +15,7 @@ assert WHOLE in ("", *_NAMES), f"WHOLE is {WHOLE!r}; choose from {', '.join(_NAM
 SUITE = WHOLE or (_OURS if _OURS in _NAMES else "bookworm")
 """On another system, the tests that need these packages find none, and are skipped."""
 DEB, POSTGRESQL, PHP, POSTFIX = _NAMES[SUITE]
+DOCKER = ("docker.io",) if SUITE == "bookworm" else ("docker.io", "docker-cli")
 
 
 def adapted(text: str) -> str:

@@ -99,45 +99,31 @@ def booted(folder: Path, commands: Sequence[str], processor: int | None = None) 
     Its last line is ENDED with the exit code. After a reset it may boot again.
     """
     init = _INIT.format(here=os.getcwd(), commands="\n".join(commands), ended=ENDED)
-    with booted_by(folder, init, "rw", "mem=512M", processor=processor) as guest:
-        yield guest
-
-
-@contextlib.contextmanager
-def booted_by(
-    folder: Path, text: str, *options: str, says: str = "console", processor: int | None = None
-) -> Iterator[Guest]:
-    """A guest whose first process is the shell script `text`; it is heard by the file `says`."""
-    init = folder / "init"
-    init.write_text(text)
-    init.chmod(0o755)
-    (folder / says).touch()
-    name = f"umid=holdfast-{os.getpid()}"
-    process = launch(init, folder / "console", *options, name, processor=processor)
-    guest = Guest(process, folder / says)
-    try:
-        yield guest
-    finally:
-        guest.end()
-
-
-def launch(
-    init: Path,
-    console: Path,
-    *options: str,
-    processor: int | None = None,
-    program: str | Path = "linux.uml",
-) -> "subprocess.Popen[bytes]":
-    """Start a kernel whose first process is `init`. It keeps its own files beside `console`."""
+    script, console = folder / "init", folder / "console"
+    script.write_text(init)
+    script.chmod(0o755)
     argv = [] if processor is None else ["taskset", "--cpu-list", str(processor)]
-    argv += [str(program), "root=/dev/root", "rootfstype=hostfs", "rootflags=/", f"init={init}"]
+    argv += ["linux.uml", "root=/dev/root", "rootfstype=hostfs", "rootflags=/", f"init={script}"]
+    argv += [
+        "quiet",
+        "con=null",
+        "con0=fd:0,fd:1",
+        "rw",
+        "mem=512M",
+        f"umid=holdfast-{os.getpid()}",
+    ]
     with console.open("wb") as file:
-        return subprocess.Popen(
-            [*argv, "quiet", "con=null", "con0=fd:0,fd:1", *options],
+        process = subprocess.Popen(
+            argv,
             stdin=subprocess.DEVNULL,
             stdout=file,
             stderr=subprocess.STDOUT,
             # Its memory is a file in TMPDIR: on a disk, it would be written out again and again.
-            env={**os.environ, "TMPDIR": "/dev/shm", "HOME": str(console.parent)},
+            env={**os.environ, "TMPDIR": "/dev/shm", "HOME": str(folder)},
             start_new_session=True,
         )
+    guest = Guest(process, console)
+    try:
+        yield guest
+    finally:
+        guest.end()

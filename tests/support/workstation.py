@@ -2,13 +2,13 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.hosts.ssh import ssh_folder
 from tests.support import lab
 
 WITHIN = 240.0
@@ -17,24 +17,7 @@ WITHIN = 240.0
 class Workstation:
     def __init__(self, folder: Path, namespace: str) -> None:
         self.folder, self.home, self._namespace = folder, folder / "web", namespace
-        keys = folder / "ssh"
-        keys.mkdir()
-        for name in ("host", "user"):
-            made = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", keys / name]
-            subprocess.run(made, check=True, timeout=60)
-        (keys / "known").write_text(f"* {(keys / 'host.pub').read_text()}")
-        (keys / "config").write_text(
-            f"IdentityFile {keys}/user\nIdentityAgent none\nUserKnownHostsFile {keys}/known\n"
-            "KexAlgorithms curve25519-sha256\n"
-        )
-        (keys / "ssh").write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F {keys}/config "$@"\n')
-        (keys / "ssh").chmod(0o755)
-        self.sshd = (
-            f"mkdir -p /run/sshd && install -m 644 {keys}/user.pub /run/authorized && "
-            f"/usr/sbin/sshd -f /dev/null -h {keys}/host -o AuthorizedKeysFile=/run/authorized "
-            "-o StrictModes=no -o PasswordAuthentication=no"
-        )
-        """The command that lets it into a machine."""
+        ssh_folder(folder)
 
     def run(self, command: str, *, code: int | None = 0) -> str:
         """What a shell command says. `code`: how it must end."""

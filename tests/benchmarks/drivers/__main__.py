@@ -13,12 +13,12 @@ from pathlib import Path
 
 from tests.benchmarks.drivers import pgbench
 from tests.benchmarks.machine import facts
+from tests.hosts.images import kernel
+from tests.hosts.network import SAN
 from tests.support.documents import ROOT
-from tests.system.lab import storages
-from tests.system.lab.cluster import KEPT
-from tests.system.lab.machines import SAN
-from tests.system.lab.shop import all_well, opened
-from tests.system.whole.kernels import kernel
+from tests.system.storage import storages
+from tests.system.storage.cluster import KEPT
+from tests.system.storage.shop import all_well, opened
 
 BASE = "DRBD C"
 LOSSY = storages.drbd("A")
@@ -88,14 +88,14 @@ and its ratio to DRBD with protocol C: lower is better.
 
 def writes(host, folder, runs, loads=tuple(LOADS)):
     """Seconds a write, by load."""
-    host.run(f"pkill -STOP -f 'lab/writer[.]py'; cd {folder} && {FILL}")
+    host.run(f"pkill -STOP -f 'storage/writer[.]py'; cd {folder} && {FILL}")
     found = {}
     for name in loads:
         load, jobs = LOADS[name], "--name=job --stonewall " * runs
         host.run(f"cd {folder} && {FIO} {load} --output=/tmp/fio {jobs}", within=60 * runs)
         done = json.loads(host.run("cat /tmp/fio"))["jobs"]
         found[name] = 1 / statistics.median(job["write"]["iops"] for job in done)
-    host.run("pkill -CONT -f 'lab/writer[.]py'")
+    host.run("pkill -CONT -f 'storage/writer[.]py'")
     return found
 
 

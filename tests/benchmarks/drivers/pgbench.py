@@ -3,8 +3,8 @@
 import re
 from functools import partial
 
-from tests.system.lab import shared_disk, storages
-from tests.system.lab.cluster import KEPT
+from tests.system.storage import shared_disk, storages
+from tests.system.storage.cluster import KEPT
 
 MIB = 192
 """Of the volume: the usual ones of the lab have no room for a database."""
@@ -39,7 +39,7 @@ def roomy(kind):
 
 def transactions(host, runs, client_counts, seconds):
     """Each run's rate, by number of clients. The host's power is to be cut afterwards."""
-    host.run("pkill -STOP -f 'lab/writer[.]py'; install -d -m 700 -o postgres /srv/orders/pg")
+    host.run("pkill -STOP -f 'storage/writer[.]py'; install -d -m 700 -o postgres /srv/orders/pg")
     host.run(f"{_AS_POSTGRES} '{_START}'", within=600)
     found = {}
     for clients in client_counts:

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.benchmarks.machine import facts
-from tests.system.apps import live_guest, migrations
 from tests.system.apps.site import Site, opened
+from tests.system.guests import live_guest, migrations
 
 PAGE = """\
 # The pause of a live migration

@@ -12,7 +12,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from holdfast.errors import Repair
-from tests.system.apps import power
+from tests.hosts import power
 from tests.system.apps.disasters import GROUP, UNIT
 from tests.system.apps.sweep import FUNCTIONS, ROWS
 

@@ -8,12 +8,13 @@ import time
 
 import tomlkit
 
-from tests.system.apps import manual, power
+from tests.hosts import power
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import LAN, OBSERVER
+from tests.system.apps import manual
 from tests.system.apps.client import Client, lost
 from tests.system.apps.heavy_days import LargePostgreSQL
-from tests.system.apps.host import DebianHost
 from tests.system.apps.site import OWN_VALUES
-from tests.system.lab.machines import LAN, OBSERVER
 
 GROUP, UNIT = "postgresql-15-main", "postgresql@15-main"
 ADDRESS, DISTANT_ADDRESS = f"10.9.{LAN}.10", f"10.9.{LAN}.110"
@@ -44,7 +45,7 @@ class Disasters:
         self.cluster = site.places[:3]
         site.on_each(self._install, site.places)
         self._save(site.places, "blank")
-        site.on_each(DebianHost.boot, self.cluster)
+        site.on_each(DebianContainer.boot, self.cluster)
         self.alpha.run(f"systemctl start {UNIT}\n{self.database.populate}")
         shutil.copy(deb, self.alpha.files / "root")
         install = command("install.md", "apt-get install")
@@ -73,7 +74,7 @@ class Disasters:
 
     def _save(self, places, name):
         self.site.on_each(lambda one: one.run("sync -f /"), places)
-        self.site.on_each(DebianHost.cut_power, places)
+        self.site.on_each(DebianContainer.cut_power, places)
         self.site.on_each(lambda one: one.save_disk(name), places)
 
     def boot(self, disk, *places):
@@ -82,12 +83,12 @@ class Disasters:
             one.cut_power()
             one.board_works = True
         self.site.on_each(lambda one: one.restore_disk(disk), places)
-        self.site.on_each(DebianHost.boot, places)
+        self.site.on_each(DebianContainer.boot, places)
 
     @contextlib.contextmanager
     def in_production(self):
         """From the same disks, with the group on alpha and a client that commits."""
-        self.site.on_each(DebianHost.cut_power, self.site.places)
+        self.site.on_each(DebianContainer.cut_power, self.site.places)
         self.site.switched_off.clear()
         self.boot("saved", *self.cluster)
         self.healthy(self.alpha)
@@ -102,7 +103,7 @@ class Disasters:
         """With their fence devices. Their disks are kept as `old`."""
         for one in places:
             one.board_works = False
-        self.site.on_each(DebianHost.cut_power, places)
+        self.site.on_each(DebianContainer.cut_power, places)
         self.site.on_each(lambda one: one.save_disk("old"), places)
 
     def type(self, place, start, more="--yes", page="disaster.md"):

@@ -7,8 +7,8 @@ import struct
 import subprocess
 from pathlib import Path
 
+from tests.hosts.network import LAN
 from tests.support import lab
-from tests.system.lab.machines import LAN
 
 ROUND_TRIP_MS, MBIT = 40, 50
 _TUNSETIFF, _TAP_WITHOUT_HEADER = 0x400454CA, 0x1002

@@ -8,8 +8,8 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.hosts.network import LAN
 from tests.system.apps.applications.postgresql import TABLESPACE, PostgreSQL
-from tests.system.lab.machines import LAN
 
 WITHIN = 3000
 SLOW_DISK = 10_000_000

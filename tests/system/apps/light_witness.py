@@ -10,14 +10,15 @@ from concurrent.futures import ThreadPoolExecutor
 from importlib.metadata import version
 from pathlib import Path
 
+from tests.hosts import power
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import OBSERVER, OUT
 from tests.support.containers import docker
 from tests.support.deployed_site import DeployedSite
 from tests.support.documents import ROOT
 from tests.support.waiting import wait_for
-from tests.system.apps import manual, power
-from tests.system.apps.host import DebianHost
+from tests.system.apps import manual
 from tests.system.apps.site import Site
-from tests.system.lab.machines import OBSERVER, OUT
 
 USER, SECRET = "nas", "/root/switch"
 THIS, NEXT = version("holdfast"), f"{version('holdfast')}.post1"
@@ -67,7 +68,7 @@ def save_images(target: Path) -> None:
     docker("save", "--output", str(target), *tags, timeout=300)
 
 
-def equip(place: DebianHost) -> None:
+def equip(place: DebianContainer) -> None:
     """Give a blank machine Python, and what it needs to reach the fence devices."""
     place.install("python3-venv")
     place.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
@@ -177,7 +178,7 @@ def attended(site: DeployedSite, command: str, follow: Callable[[str, str], obje
 class Pair:
     """Two hosts with one group, and the operator's commands for them."""
 
-    def __init__(self, site: Site, owner: Owner, name: str, *hosts: DebianHost) -> None:
+    def __init__(self, site: Site, owner: Owner, name: str, *hosts: DebianContainer) -> None:
         self._site, self._owner, self.name, self.hosts = site, owner, name, hosts
         self.home = site.folder / name
 

@@ -7,11 +7,11 @@ import sys
 import time
 from collections.abc import Iterator
 
+from tests.hosts.container import DebianContainer
 from tests.support.debian import WHOLE
 from tests.system.apps import manual
 from tests.system.apps.applications.base import ADDRESS, Application, NoAnswer
 from tests.system.apps.client import Client, lost
-from tests.system.apps.host import DebianHost
 from tests.system.apps.results import Result
 from tests.system.apps.site import Site
 
@@ -40,7 +40,7 @@ class Scenario:
         self.group = ""
 
     @property
-    def standby(self) -> DebianHost:
+    def standby(self) -> DebianContainer:
         return self.site.beta if self.owner is self.site.alpha else self.site.alpha
 
     def play(self) -> None:
@@ -62,7 +62,7 @@ class Scenario:
         site, application = self.site, self.application
         tools = manual.packages(manual.command("applications.md", "apt-get install"))
 
-        def install(host: DebianHost) -> None:
+        def install(host: DebianContainer) -> None:
             host.install(*application.packages, *tools)
             host.run(application.configure)
             host.admit_clients()

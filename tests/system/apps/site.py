@@ -15,14 +15,15 @@ from pathlib import Path
 
 import pytest
 
+from tests.hosts import images, mirror, power
+from tests.hosts.container import DebianContainer
+from tests.hosts.host import machines
+from tests.hosts.machine import WholeMachine
+from tests.hosts.network import LAN, OBSERVER
 from tests.support import lab
 from tests.support.debian import SUITE, WHOLE
 from tests.support.deployed_site import DeployedSite
-from tests.system.apps import manual, mirror, power, software
-from tests.system.apps.host import DebianHost
-from tests.system.lab.machines import LAN, OBSERVER, machines
-from tests.system.whole import image
-from tests.system.whole.machine import WholeMachine
+from tests.system.apps import manual, software
 
 _PROGRAMS = {
     "mmdebstrap": "mmdebstrap",
@@ -38,10 +39,12 @@ OWN_VALUES = {
 """All in which this site's `holdfast init` differs from that of docs/packages.md."""
 
 
-class Site(DeployedSite[DebianHost]):
+class Site(DeployedSite[DebianContainer]):
     """alpha has the operator's key, so `holdfast protect` runs there."""
 
-    def __init__(self, folder: Path, places: list[DebianHost], wheels: Future[None] | None) -> None:
+    def __init__(
+        self, folder: Path, places: list[DebianContainer], wheels: Future[None] | None
+    ) -> None:
         super().__init__(folder, places, places[0].namespace)
         self._wheels = wheels
         self.alpha, self.beta, self.witness, *more = places
@@ -85,7 +88,10 @@ def _require_programs() -> None:
 
 @contextlib.contextmanager
 def opened(
-    folder: Path, *more_hosts: str, wheels: bool = True, host: type[DebianHost] = DebianHost
+    folder: Path,
+    *more_hosts: str,
+    wheels: bool = True,
+    host: type[DebianContainer] = DebianContainer,
 ) -> Iterator[Site]:
     """The places run, with nothing installed. The calling thread is in their network.
 
@@ -96,12 +102,10 @@ def opened(
     with contextlib.ExitStack() as stack:
         builder = stack.enter_context(ThreadPoolExecutor())
         built = builder.submit(software.wheels, folder / "wheels") if wheels else None
-        kind, base = (WholeMachine, image.base(SUITE)) if WHOLE else (host, software.base())
+        kind, base = (WholeMachine, images.server(SUITE)) if WHOLE else (host, images.minimal())
         places = stack.enter_context(
             machines(folder, "alpha", "beta", "witness", *more_hosts, kind=kind)
         )
-        for one in places:
-            stack.callback(one.discard)
         stack.enter_context(lab.inside(places[0].namespace))
         site = Site(folder, places, built)
         stack.enter_context(power.switch(site.hosts, site.switched_off.append))

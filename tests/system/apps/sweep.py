@@ -11,14 +11,14 @@ from pathlib import Path
 import msgspec
 
 from holdfast.notifier.core.noise import RECOVERS_WITHIN
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import OBSERVER
 from tests.support import lab
 from tests.system.apps.applications.postgresql import PostgreSQL
 from tests.system.apps.client import Client, lost
 from tests.system.apps.heavy_days import LargePostgreSQL
-from tests.system.apps.host import DebianHost
 from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario, prepare
-from tests.system.lab.machines import OBSERVER
 
 REPORTED_WITHIN = 60.0
 ENDED_WITHIN = 180.0
@@ -126,8 +126,8 @@ class Sweep:
         site.alpha.run("cd /; runuser -u postgres -- psql -c 'truncate writes'")
         site.holdfast(f"stop {scenario.group}")
         site.on_each(lambda one: one.run("sync -f /"), site.places)
-        site.on_each(DebianHost.cut_power, site.places)
-        site.on_each(DebianHost.save_disk, site.places)
+        site.on_each(DebianContainer.cut_power, site.places)
+        site.on_each(DebianContainer.save_disk, site.places)
         site.desk.run("cp -a $HOLDFAST_HOME saved-home")
 
     def play(self, name):
@@ -186,9 +186,9 @@ class Sweep:
     def _reset(self):
         site = self._site
         site.desk.run("rm -r $HOLDFAST_HOME; cp -a saved-home $HOLDFAST_HOME")
-        site.on_each(DebianHost.cut_power, site.places)
-        site.on_each(DebianHost.restore_disk, site.places)
-        site.on_each(DebianHost.boot, site.places)
+        site.on_each(DebianContainer.cut_power, site.places)
+        site.on_each(DebianContainer.restore_disk, site.places)
+        site.on_each(DebianContainer.boot, site.places)
         site.desk.status()
         site.holdfast(f"start {self._scenario.group} --on alpha")
         site.desk.status()

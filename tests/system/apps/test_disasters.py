@@ -11,7 +11,10 @@ from datetime import datetime
 
 import pytest
 
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import LAN, OBSERVER
 from tests.support.collector import Collector
+from tests.support.debian import SUITE
 from tests.system.apps import advice, software
 from tests.system.apps.disasters import (
     ADDRESS,
@@ -23,15 +26,13 @@ from tests.system.apps.disasters import (
     command,
 )
 from tests.system.apps.distant_link import behind_link
-from tests.system.apps.host import DebianHost
 from tests.system.apps.site import opened
 from tests.system.apps.sweep import CHAT_PORT, chat
-from tests.system.lab.machines import LAN, OBSERVER
 
 pytestmark = [
     pytest.mark.apps,
     pytest.mark.timeout(2400),
-    pytest.mark.skipif(software.SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
+    pytest.mark.skipif(SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
 ]
 
 FIRST_SEED, SEEDS = (
@@ -197,8 +198,8 @@ def test_a_rebuild_fails_and_then_has_two_of_three_voters(shop):
     said = shop.fails(beta, "holdfast rebuild --yes", 1)
     assert "still wrong: the voter of witness is silent" in said
     shop.serves()
-    shop.site.on_each(DebianHost.cut_power, [alpha, beta])
-    shop.site.on_each(DebianHost.boot, [alpha, beta])
+    shop.site.on_each(DebianContainer.cut_power, [alpha, beta])
+    shop.site.on_each(DebianContainer.boot, [alpha, beta])
     shop.serves()
     shop.boot("blank", witness)
     beta.run(f"{said.splitlines()[-1].partition(': ')[2]} --yes", within=900)
@@ -312,8 +313,8 @@ def test_holdfast_is_broken_everywhere(shop):
     units = "holdfast-bus holdfast@{failover_decider,recovery,storage_replication,monitor}"
     broken = f"systemctl disable {units}; rm -r /etc/holdfast/secrets; sync -f /"
     shop.site.on_each(lambda one: one.run(broken), shop.cluster)
-    shop.site.on_each(DebianHost.cut_power, shop.cluster)
-    shop.site.on_each(DebianHost.boot, shop.cluster)
+    shop.site.on_each(DebianContainer.cut_power, shop.cluster)
+    shop.site.on_each(DebianContainer.boot, shop.cluster)
     assert "was the primary" in shop.type(alpha, "holdfast rescue")
     shop.serves()
     code, said = beta.does(f"holdfast rescue {GROUP} --yes")

@@ -10,9 +10,9 @@ import time
 
 import pytest
 
+from tests.hosts.network import LAN
 from tests.system.apps import manual
 from tests.system.apps.site import opened
-from tests.system.lab.machines import LAN
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
 ADDRESS = f"10.9.{LAN}.10"

@@ -13,19 +13,22 @@ from importlib import metadata
 import pytest
 from aiosmtpd.controller import Controller
 
+from tests.hosts import images, power
+from tests.hosts.network import OBSERVER
 from tests.support import lab
+from tests.support.debian import SUITE
 from tests.support.documents import DOCS, ON_HOSTS, ROOT, blocks, examples, mismatch
 from tests.support.mail import MailServer
-from tests.system.apps import live_guest, power, software
+from tests.system.apps import software
 from tests.system.apps.applications.redis import Redis
 from tests.system.apps.site import OWN_VALUES, opened
-from tests.system.lab.machines import OBSERVER
+from tests.system.guests import live_guest
 from tests.system.web.browser import SCREENSHOTS, chromium
 
 pytestmark = [
     pytest.mark.apps,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif(software.SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
+    pytest.mark.skipif(SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
 ]
 
 GROUP, UNIT = "postgresql-15-main", "postgresql@15-main"
@@ -189,7 +192,7 @@ class Reader:
 
     def blank_machines(self):
         def exchange(place):
-            place.new_disk(software.base())
+            place.new_disk(images.minimal())
             place.board_works = True
             place.boot()
             self.prepare(place)

@@ -1,4 +1,4 @@
-"""The installation on hosts that lack what it needs, and what the other tests expect of a host."""
+"""The installation on hosts that lack what it needs."""
 
 import pytest
 
@@ -33,13 +33,7 @@ def test_deploy_names_what_is_missing_and_the_first_example_fails_over(tmp_path)
             return site.desk.run("curl -s --max-time 2 http://10.9.0.10/", code=None).strip()
 
         assert served_by() == "alpha"
-        site.alpha.run("echo kept >synced; sync synced .; echo lost >unsynced")
         site.alpha.cut_power()
         site.until("beta serves", lambda: served_by() == "beta")
         site.alpha.boot()
-        assert site.alpha.run("touch unsynced; cat synced unsynced") == "kept\n"
-        site.alpha.run("echo kept >unsynced")
-        site.alpha.shut_down(within=300)
-        site.alpha.boot()
-        assert site.alpha.run("cat unsynced") == "kept\n"
         site.desk.status()

@@ -7,7 +7,7 @@ import pytest
 
 from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
-from tests.system.apps import software
+from tests.hosts import images
 from tests.system.apps.light_witness import NEXT, SECRET, THIS, USER, Owner, Pair, equip, orders
 from tests.system.apps.site import opened
 
@@ -78,7 +78,7 @@ def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
         shop.holdfast("audit verify")
 
         (standby,) = (host for host in site.hosts if host.name != before[0])
-        standby.new_disk(software.base())
+        standby.new_disk(images.minimal())
         standby.boot()
         equip(standby)
         assert shop.attended(f"replace {standby.name} wheels --yes") == []

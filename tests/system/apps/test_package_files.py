@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
+from tests.hosts import images
 from tests.support.documents import ROOT
-from tests.system.apps import software
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
 
@@ -51,7 +51,7 @@ def system(tmp_path, built):
         )
 
     def make(suite):
-        run("cp", "-a", software.base(suite).with_name("root"), root)
+        run("cp", "-a", images.minimal(suite=suite).with_name("root"), root)
         return shell
 
     yield make

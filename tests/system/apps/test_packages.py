@@ -4,8 +4,10 @@ import shutil
 
 import pytest
 
+from tests.hosts import power
+from tests.support.debian import SUITE
 from tests.support.documents import DOCS, blocks
-from tests.system.apps import manual, power, software
+from tests.system.apps import manual, software
 from tests.system.apps.applications.postgresql import PostgreSQL
 from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario
@@ -15,7 +17,7 @@ from tests.system.year import builds
 pytestmark = [
     pytest.mark.apps,
     pytest.mark.timeout(5400),
-    pytest.mark.skipif(software.SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
+    pytest.mark.skipif(SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
 ]
 
 HOME, GROUP = "/root/shop", "postgresql-15-main"

@@ -7,9 +7,9 @@ import shutil
 import sys
 from collections import Counter
 
+from tests.hosts.network import OBSERVER
 from tests.system.apps import manual
 from tests.system.apps.sweep import CHAT_PORT
-from tests.system.lab.machines import OBSERVER
 
 _ACTIONS = ("recovery_started", "decision_made", "incident_opened")
 CERTIFY = """

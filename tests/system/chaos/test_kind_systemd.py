@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.lab.machines import machines, need
-from tests.system.lab.system_container import SystemContainer
+from tests.hosts.container import workbench
 
-pytestmark = [pytest.mark.chaos, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.chaos, pytest.mark.timeout(1800)]
 PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
 
 
@@ -24,8 +23,5 @@ PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
     ],
 )
 def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> None:
-    need("systemd-nspawn", "dbus-daemon", "pgrep", *["dockerd"] * ("containers" in tests))
-    with machines(tmp_path, "alpha", kind=SystemContainer) as (alpha,):
-        alpha.boot()
-        alpha.run("systemctl start systemd-logind")
+    with workbench(tmp_path) as alpha:
         alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/support/guest/{tests}", within=500)

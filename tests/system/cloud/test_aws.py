@@ -12,11 +12,11 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
+from tests.hosts.network import LAN
 from tests.system.apps import manual
 from tests.system.apps import site as sites
 from tests.system.cloud import vpc as vpcs
 from tests.system.cloud.vpc import AGENT, API, ELASTIC, PORT, PRIVATE, REGION, RoutedHost
-from tests.system.lab.machines import LAN
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
 

@@ -17,12 +17,12 @@ from pathlib import Path
 from urllib.parse import parse_qsl, urlencode
 from xml.etree import ElementTree
 
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import HERE_OCTET, LAN
 from tests.support import lab
 from tests.support.cache import cached, run
 from tests.support.waiting import wait_for
-from tests.system.apps.host import DebianHost
 from tests.system.apps.site import Site
-from tests.system.lab.machines import HERE_OCTET, LAN
 
 REGION, API, PORT = "eu-central-1", f"10.9.{LAN}.{HERE_OCTET}", 8001
 PRIVATE, ELASTIC = "192.168.100.10", "198.51.100.10"
@@ -44,7 +44,7 @@ table ip vpc {{
 }}"""
 
 
-class RoutedHost(DebianHost):
+class RoutedHost(DebianContainer):
     """Its frames reach only the router."""
 
     @property
@@ -68,7 +68,7 @@ class RoutedHost(DebianHost):
         self._isolate()
 
     def _isolate(self) -> None:
-        port = ("dev", self._tap(LAN), "isolated", "on")
+        port = ("dev", self._port(LAN), "isolated", "on")
         lab.run("bridge", "-n", self.namespace, "link", "set", *port)
 
 
@@ -128,7 +128,7 @@ class Vpc:
                 self._site[name].cut_power()
             return answer
 
-    def start(self, host: DebianHost) -> None:
+    def start(self, host: DebianContainer) -> None:
         """Start a stopped instance."""
         self.call("StartInstances", **{"InstanceId.1": self.instances[host.name]})
         host.boot()

@@ -31,28 +31,30 @@ def test_children_outlive_their_container_and_the_console_acts_on_the_host(
 ) -> None:
     with compose_site(tmp_path, [image], ["alpha"]) as site:
         alpha = site.machines["alpha"]
-        join = f"{sys.executable} -m holdfast.console join {site.desk.home}/alpha.tar.gz"
+        join = f"{sys.executable} -m holdfast.console join alpha.tar.gz"
         fence = "--fence beta=fence_aws,ip=127.0.0.1,secret_file=/etc/holdfast/secrets/board"
         site.desk.run(f"holdfast init {PLACES} {fence} --compose {image}")
         site.desk.run("printf 'username=a\\npassword=b\\n' >web/alpha/board; holdfast init")
-        assert "fence_aws is missing" in alpha.shell(f"! {join}")
+        alpha.put(site.desk.home / "alpha.tar.gz", "alpha.tar.gz")
+        assert "fence_aws is missing" in alpha.run(f"! {join}")
         site.desk.run("sed -i s/fence_aws/fence_ipmilan/ web/cluster.toml; holdfast init")
-        alpha.shell(join)
-        alpha.shell("cd /etc/holdfast; /usr/local/bin/holdfast config check cluster.toml")
+        alpha.put(site.desk.home / "alpha.tar.gz", "alpha.tar.gz")
+        alpha.run(join)
+        alpha.run("cd /etc/holdfast; /usr/local/bin/holdfast config check cluster.toml")
 
         storage = alpha.compose("ps", "--quiet", "storage").strip()
         script = 'echo "$0" >/tmp/parent.py; PYTHONPATH=/tmp python -m holdfast.pod outlive parent'
         user, child = alpha.docker("exec", storage, "sh", "-ec", script, PARENT).split()
         alpha.docker("rm", "--force", storage)
         assert user == "10001"
-        assert "CapEff:\t0000000000000000" in alpha.shell(f"cat /proc/{child}/status")
+        assert "CapEff:\t0000000000000000" in alpha.run(f"cat /proc/{child}/status")
 
         said = alpha.compose(
             "run", "--rm", "-T", "--entrypoint", "python", "console", "-c", ON_HOST
         )
         assert "nbdfuse" in said
         assert "protocol version" in said
-        assert "seen" in alpha.shell("findmnt /srv")
+        assert "seen" in alpha.run("findmnt /srv")
 
 
 async def test_the_image_asks_a_board_and_starts_each_of_its_agents(

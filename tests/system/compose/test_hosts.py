@@ -8,15 +8,13 @@ from pathlib import Path
 import pytest
 
 from tests.support.balancer import GROUP_PORT, never_dropped
-from tests.support.compose_site import PLACES, ComposeSite, compose_site, derived
+from tests.support.compose_site import PLACES, ComposeSite, DockerHost, compose_site, derived
 from tests.support.containers import ROOT
-from tests.support.lab import inside
-from tests.support.machine import Machine
 from tests.support.subscriber import all_hear_of_a_failover, node_example
 from tests.system.apps.manual import command
 
 EXAMPLE = ROOT / "docs/examples/compose/cluster.toml"
-ADDRESS, PASSWORD = "10.77.0.10", "only-for-this-test"
+ADDRESS, PASSWORD = "10.9.0.10", "only-for-this-test"
 PROJECT = f"""
 services:
   database:
@@ -34,21 +32,20 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 class Client:
     """Somebody on the network, who knows the address and the password."""
 
-    def __init__(self, namespace: str, password: str, address: str = ADDRESS) -> None:
-        self._namespace, self._password, self._address = namespace, password, address
+    def __init__(self, password: str, address: str = ADDRESS) -> None:
+        self._password, self._address = password, address
         self._psql = next(iter(Path("/usr/lib/postgresql").glob("*/bin/psql")))
 
     def ask(self, query: str) -> str | None:
         """Its answer; None if there is none."""
         where = f"host={self._address} user=postgres connect_timeout=2"
-        with inside(self._namespace):
-            process = subprocess.Popen(
-                [self._psql, "--no-psqlrc", "-qtAX", "-c", query, where],
-                stdout=subprocess.PIPE,
-                stderr=subprocess.DEVNULL,
-                env={"PGPASSWORD": self._password},
-                text=True,
-            )
+        process = subprocess.Popen(
+            [self._psql, "--no-psqlrc", "-qtAX", "-c", query, where],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            env={"PGPASSWORD": self._password},
+            text=True,
+        )
         try:
             said, _ = process.communicate(timeout=10)
         except subprocess.TimeoutExpired:
@@ -60,7 +57,7 @@ class Client:
 
 def deploy_example(site: ComposeSite, image: str) -> Client:
     """As the manual says; on return the database has a table with one row."""
-    cluster = EXAMPLE.read_text().replace("10.0.0.", "10.77.0.").replace("16GiB", "256MiB")
+    cluster = EXAMPLE.read_text().replace("10.0.0.", "10.9.0.").replace("16GiB", "256MiB")
     # Here many share a processor.
     settings = f'profile = "tolerant"\ngroup_port = {GROUP_PORT}\n'
     cluster = cluster.replace("[nodes.alpha]", f"{settings}\n[nodes.alpha]")
@@ -69,15 +66,15 @@ def deploy_example(site: ComposeSite, image: str) -> Client:
     site.desk.run(f"echo POSTGRES_PASSWORD={PASSWORD} | tee web/{{alpha,beta}}/postgres.env")
     site.desk.run("holdfast deploy")
     site.bring_to_alpha()
-    client = Client(site.machines["witness"].namespace, PASSWORD)
+    client = Client(PASSWORD)
     assert client.ask("create table t (n int); insert into t values (1)") == ""
     return client
 
 
-def serving(alpha: Machine) -> tuple[str, str]:
+def serving(alpha: DockerHost) -> tuple[str, str]:
     """What tells whether the database, or a process behind its disk, was restarted."""
     started = alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
-    return started, alpha.shell("pgrep -f 'replication[.]data_path'")
+    return started, alpha.run("pgrep -f 'replication[.]data_path'")
 
 
 def crash(site: ComposeSite, service: str) -> None:
@@ -85,7 +82,7 @@ def crash(site: ComposeSite, service: str) -> None:
     alpha = site.machines["alpha"]
     pid = ("inspect", "--format", "{{.State.Pid}}", alpha.compose("ps", "-q", service).strip())
     killed = alpha.docker(*pid)
-    alpha.shell(f"kill -KILL {killed}")
+    alpha.run(f"kill -KILL {killed}")
     site.until("the service restarts", lambda: alpha.docker(*pid) not in ("0\n", killed))
 
 
@@ -94,7 +91,7 @@ def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
         alpha, client = site.machines["alpha"], deploy_example(site, image)
         before = serving(alpha)
-        with never_dropped(tmp_path, "shop", site.lab.address("alpha"), site.lab.observer):
+        with never_dropped(tmp_path, "shop", site["alpha"].address(), alpha.namespace):
             site.desk.run(f"holdfast upgrade {newer}")
             crash(site, "recovery")
             site.desk.status()
@@ -129,36 +126,34 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
 ) -> None:
     newer = derived("postgres:16", "postgres-newer:test")
     with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
-        alpha, beta, witness = site.machines.values()
+        alpha, beta, _ = site.machines.values()
         site.desk.run(f"holdfast init {PLACES} --compose {image} --operator alpha")
-        (tmp_path / "shop.yaml").write_text(PROJECT)
         for host, how in ((alpha, "--detach"), (beta, "--no-start")):
-            host.shell(f"install -D {tmp_path}/shop.yaml /srv/shop/compose.yaml")
-            host.shell(f"cd /srv/shop; docker-compose up {how}")
+            host.run(f"mkdir /srv/shop; cat >/srv/shop/compose.yaml <<'END'{PROJECT}END")
+            host.run(f"cd /srv/shop; docker-compose up {how}")
         site.desk.run("holdfast deploy")
         protect = f"holdfast protect shop --move-data --address {ADDRESS}/24 --yes"
-        own = Client(witness.namespace, PASSWORD, site.lab.address("alpha"))
+        own = Client(PASSWORD, site["alpha"].address())
         site.until("the database answers", lambda: own.ask("select 1") == "1")
         assert own.ask("create table t (n int); insert into t values (1)") == ""
-        site.desk.run(f"ssh root@{site.lab.address('alpha')} {protect}")
+        site.desk.run(f"ssh root@{site['alpha'].address()} {protect}")
         site.desk.status()
-        client = Client(witness.namespace, PASSWORD)
+        client = Client(PASSWORD)
         assert client.ask("insert into t values (2)") == ""
         differs = "beta differs from alpha in the image of database"
         assert differs not in site.desk.run("holdfast doctor", code=None)
-        beta.shell(f"docker tag {newer} postgres:16; cd /srv/shop; docker-compose up --no-start")
+        beta.run(f"docker tag {newer} postgres:16; cd /srv/shop; docker-compose up --no-start")
         assert differs in site.desk.run("holdfast doctor", code=None)
-        alpha.kill()
+        alpha.cut_power()
         site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
 
         assert client.ask("insert into t values (3)") == ""
-        alpha.start()
-        alpha.shell(site.desk.sshd)
+        alpha.boot()
         site.desk.status()
-        site.desk.run(f"ssh root@{site.lab.address('alpha')} holdfast unprotect shop --yes")
+        site.desk.run(f"ssh root@{site['alpha'].address()} holdfast unprotect shop --yes")
         site.until("the table has every row", lambda: own.ask("select count(*) from t") == "3")
         assert not site.desk.status()["groups"]
-        assert "nbd" not in alpha.shell("findmnt") + beta.shell("findmnt")
+        assert "nbd" not in alpha.run("findmnt") + beta.run("findmnt")
 
 
 def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_path: Path) -> None:
@@ -166,7 +161,7 @@ def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, _ = site.machines.values()
         client = deploy_example(site, image)
-        assert "shop" in site.desk.run(f"ssh root@{site.lab.address('alpha')} holdfast status")
+        assert "shop" in site.desk.run(f"ssh root@{site['alpha'].address()} holdfast status")
 
         alpha.compose("stop")
         assert not alpha.runs("shop-database"), "stopped in order, with all the rest"
@@ -178,11 +173,10 @@ def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_
         reader = shutil.copytree(site.desk.home / "reader", tmp_path / "elsewhere")
         given = {"reader.nk", "ca.pem", "client.pem", "client.key", "servers"}
         assert {file.name for file in reader.iterdir()} == given
-        with inside(site.lab.observer):
-            asyncio.run(all_hear_of_a_failover(reader, node, beta.kill))
+        asyncio.run(all_hear_of_a_failover(reader, node, beta.cut_power))
         site.until("the table has every row", lambda: client.ask("select count(*) from t") == "2")
         assert alpha.runs("shop-database")
-        beta.start()
+        beta.boot()
         site.desk.status()
         assert not beta.runs("shop-database")
 
@@ -190,18 +184,18 @@ def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_
 def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         beta, desk, client = site.machines["beta"], site.desk, deploy_example(site, image)
-        beta.kill()
+        beta.cut_power()
         site.until("a write succeeds", lambda: client.ask("insert into t values (2)") == "")
         rows = client.ask("select count(*) from t")
         desk.run("holdfast stop shop")
-        beta.start()
+        beta.boot()
         desk.status()
         desk.run("holdfast start shop --on beta")
         desk.active_on("beta")
         assert client.ask("select count(*) from t") == rows
 
         copy = "/var/lib/holdfast-volumes/orders.raw"
-        site.machines["alpha"].shell(f"echo rot | dd of={copy} bs=1M seek=250 conv=notrunc,fsync")
+        site.machines["alpha"].run(f"echo rot | dd of={copy} bs=1M seek=250 conv=notrunc,fsync")
         desk.run("holdfast volume verify orders --wait", code=1)
         desk.status(lambda now: "differs" in str(now["wrong"]))
         desk.run("holdfast volume repair orders --from beta --wait")
@@ -212,22 +206,20 @@ def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: P
 def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, witness = site.machines.values()
-        outside = deploy_example(site, image)
-        client, values = Client(beta.namespace, PASSWORD), {"10.0.0.": "10.77.0."}
+        client, values = deploy_example(site, image), {"10.0.0.": "10.9.0."}
 
-        def restart(machine: Machine, *, blank: bool = False) -> None:
-            machine.kill()
-            machine.start()
-            machine.shell(site.desk.sshd)
+        def restart(machine: DockerHost, *, blank: bool = False) -> None:
+            machine.cut_power()
+            machine.boot()
             if blank:
-                machine.shell(
+                machine.run(
                     "docker rm --force $(docker ps -aq); docker volume rm $(docker volume ls -q)\n"
                     "find /etc/holdfast /var/lib/holdfast-volumes -mindepth 1 -delete"
                 )
 
-        alpha.shell("sync --file-system /srv/holdfast/shop")  # the image never syncs pg_hba.conf
-        witness.kill()
-        alpha.kill()
+        alpha.run("sync --file-system /srv/holdfast/shop")  # the image never syncs pg_hba.conf
+        witness.cut_power()
+        alpha.cut_power()
         site.desk.run(command("containers.md", "ssh root@10.0.0.2 holdfast rescue", values))
         site.until("a write succeeds", lambda: client.ask("insert into t values (2)") == "")
         restart(beta)
@@ -236,8 +228,8 @@ def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Pat
         restart(alpha, blank=True)
         restart(witness, blank=True)
         site.desk.run(command("containers.md", "holdfast rebuild") + " --yes")
-        assert outside.ask("insert into t values (3)") == ""
+        assert client.ask("insert into t values (3)") == ""
         restart(beta, blank=True)
         site.desk.run(command("containers.md", "holdfast replace") + " --yes")
         site.desk.run("holdfast switchover shop --to beta")
-        site.until("the table has every row", lambda: outside.ask("select count(*) from t") == "3")
+        site.until("the table has every row", lambda: client.ask("select count(*) from t") == "3")

@@ -1,5 +1,7 @@
 """Exports on machines that run Holdfast in containers."""
 
+import shutil
+
 import pytest
 
 from tests.support.compose_site import compose_site
@@ -12,23 +14,24 @@ HOLDFAST = "/usr/local/bin/holdfast"
 def test_a_standby_without_a_key_exports_through_a_pipe(image, tmp_path):
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, _ = site.machines.values()
-        client, file = deploy_example(site, image), tmp_path / "shop.tar"
+        client, file = deploy_example(site, image), "/root/shop.tar"
 
         def piped(reader):
             return f"timeout 90 bash -o pipefail -c '{HOLDFAST} volume export shop - | {reader}'"
 
-        assert "beta" in beta.shell(f"{HOLDFAST} volume export shop --where")
-        assert "code 1" in alpha.shell(f"{HOLDFAST} volume export shop --where || echo code $?")
+        assert "beta" in beta.run(f"{HOLDFAST} volume export shop --where")
+        assert "code 1" in alpha.run(f"{HOLDFAST} volume export shop --where || echo code $?")
         assert "as root on beta or alpha" in site.desk.run("holdfast volume export shop x", code=2)
         # The image's first start has just appended to pg_hba.conf, without a sync.
         alpha.docker("exec", "shop-database", "sync", "-f", "/var/lib/postgresql/data")
-        beta.shell(piped(f"cat > {file}"))
+        beta.run(piped(f"cat > {file}"))
+        shutil.copy(beta.files / file[1:], alpha.files / "root")
 
         assert client.ask("drop table t") == ""
-        alpha.shell(f"{HOLDFAST} volume restore shop --from {file} --yes")
+        alpha.run(f"{HOLDFAST} volume restore shop --from {file} --yes")
         site.until("the table has every row", lambda: client.ask("select count(*) from t") == "1")
 
-        said = beta.shell(f"{piped('head -c 1 > /dev/null')} || echo code $?")
+        said = beta.run(f"{piped('head -c 1 > /dev/null')} || echo code $?")
         assert "code 124" not in said
         assert "code" in said
         site.until(

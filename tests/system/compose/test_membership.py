@@ -6,12 +6,12 @@ import sys
 import pytest
 import tomlkit
 
-from tests.support import lab
+from tests.hosts.network import OBSERVER
 from tests.support.compose_site import PLACES, compose_site
 from tests.support.proxy import chat_behind_a_proxy
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
-SPARE = "10.77.0.4"
+SPARE = "10.9.0.4"
 LEDGER = """
 [volumes.ledger]
 driver = "replicated"
@@ -41,8 +41,8 @@ def deployed(image, tmp_path_factory):
     with compose_site(folder, [image], ("alpha", "beta", "witness", "gamma")) as site:
         desk = site.desk
         desk.run(f"holdfast init {PLACES} --compose {image}")
-        join = f"{sys.executable} -m holdfast.console join {desk.home}/witness.tar.gz"
-        site["witness"].shell(join)
+        site["witness"].put(desk.home / "witness.tar.gz", "witness.tar.gz")
+        site["witness"].run(f"{sys.executable} -m holdfast.console join witness.tar.gz")
         desk.run("holdfast deploy")
         desk.describe(LEDGER)
         desk.run("holdfast config apply web/cluster.toml --yes")
@@ -53,38 +53,37 @@ def deployed(image, tmp_path_factory):
 @pytest.fixture
 def site(deployed):
     """No test may restart the ledger or its data path."""
-    before = deployed["alpha"].shell(PROCESSES)
+    before = deployed["alpha"].run(PROCESSES)
     yield deployed
     deployed.desk.status()
-    assert deployed["alpha"].shell(PROCESSES) == before
+    assert deployed["alpha"].run(PROCESSES) == before
 
 
 def test_a_second_deploy_and_new_keys_restart_no_container(site):
     alpha = site["alpha"]
     assert not site["witness"].runs("recovery")
-    started, keys = alpha.shell(STARTED), alpha.shell(KEYS)
+    started, keys = alpha.run(STARTED), alpha.run(KEYS)
     site.holdfast("deploy")
     site.holdfast("keys rotate --all --yes --no-pause")
-    assert set(alpha.shell(KEYS).splitlines()).isdisjoint(keys.splitlines())
-    assert alpha.shell(STARTED) == started
+    assert set(alpha.run(KEYS).splitlines()).isdisjoint(keys.splitlines())
+    assert alpha.run(STARTED) == started
 
 
 def test_the_witness_is_shut_out_and_admitted(site):
     alpha = site["alpha"]
-    started = alpha.shell(STARTED)
+    started = alpha.run(STARTED)
     site.holdfast("keys revoke witness")
-    routes = json.loads(alpha.shell("curl -fsS --noproxy '*' http://127.0.0.1:8222/routez"))
+    routes = json.loads(alpha.run("curl -fsS --noproxy '*' http://127.0.0.1:8222/routez"))
     assert {route["remote_name"] for route in routes["routes"]} == {"beta"}
     assert site["witness"].runs("decider")
     site.desk.status(lambda now: now["silent_voters"] == ["witness"])
     site.holdfast("keys admit witness")
-    assert alpha.shell(STARTED) == started
+    assert alpha.run(STARTED) == started
 
 
 def test_a_channel_goes_through_a_proxy(site):
     with (
-        lab.inside(site.lab.observer),
-        chat_behind_a_proxy(site.desk, f"{lab.OUT}.{lab.OBSERVER_OCTET}") as keys,
+        chat_behind_a_proxy(site.desk, OBSERVER) as keys,
     ):
         site.desk.describe(f"[notifications.channels.chat]\n{tomlkit.dumps(keys)}")
         site.holdfast("config apply web/cluster.toml --yes")
@@ -98,9 +97,9 @@ def test_a_host_comes_and_goes_and_then_replaces_the_witness(site):
     assert [node["state"] for node in site.desk.status()["nodes"]] == ["alive"] * 3
     site.holdfast("node remove gamma")
     assert not gamma.docker("ps", "--all", "--quiet")
-    assert not gamma.shell("ls /etc/holdfast; docker volume ls -q -f name=config")
+    assert not gamma.run("ls /etc/holdfast; docker volume ls -q -f name=config")
 
-    gamma.shell("docker volume ls -q | xargs -r docker volume rm")
+    gamma.run("docker volume ls -q | xargs -r docker volume rm")
     site.holdfast(f"witness replace witness={SPARE}")
     assert gamma.runs("decider")
     assert not site["witness"].docker("ps", "--all", "--quiet")

@@ -1,12 +1,12 @@
 """Hosts in containers, with a light witness and a routed address that follows a service."""
 
 import json
-import sys
 from pathlib import Path
 
 import pytest
 
-from tests.support import hetzner, lab
+from tests.hosts.network import OBSERVER
+from tests.support import hetzner
 from tests.support.compose_site import PLACES, compose_site, derived
 from tests.support.containers import docker
 from tests.system.apps.light_witness import THIS, attended
@@ -14,7 +14,7 @@ from tests.system.apps.light_witness import THIS, attended
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 
 FLOATING = "203.0.113.10"
-SERVE = f"setsid {sys.executable} -m http.server 8090 --directory /srv >/dev/null 2>&1 &"
+SERVE = "setsid python3 -m http.server 8090 --directory /srv >/dev/null 2>&1 &"
 GROUP = """
 [groups.front]
 nodes = ["alpha", "beta"]
@@ -28,38 +28,38 @@ def test_the_address_follows_through_a_kill_a_power_cut_and_an_upgrade(image, tm
     docker("tag", image, own)
     with (
         compose_site(tmp_path, [image, newer, own]) as site,
-        lab.inside(site.lab.observer),
-        hetzner.serving(tmp_path, f"{lab.OUT}.{lab.OBSERVER_OCTET}") as project,
+        hetzner.serving(tmp_path, OBSERVER) as project,
     ):
         desk, (alpha, beta, witness) = site.desk, site.places
 
         def follow(bundle, command):
-            witness.shell(f"cd {Path(bundle).parent}; {command}")
+            witness.put(Path(bundle), Path(bundle).name)
+            witness.run(command)
 
         def served_by(host):
             desk.active_on(host.name)
             assert project.holder(FLOATING) == host.name
-            assert f" {FLOATING}/" in host.shell("ip -o address")
+            assert f" {FLOATING}/" in host.run("ip -o address")
 
         desk.run(f"holdfast init {PLACES} --witness-as container --compose {image}")
         desk.run(f"echo {hetzner.TOKEN} | (umask 077; tee web/{{alpha,beta}}/hetzner)")
         project.token_file = Path("/etc/holdfast/secrets/hetzner")
         assert len(attended(site, "holdfast deploy", follow)) == 1
         for host in (alpha, beta):
-            host.shell(SERVE)
+            host.run(SERVE)
         desk.describe(GROUP.format(address=FLOATING, routed_by=json.dumps(project.routed_by)))
         desk.run("holdfast config apply web/cluster.toml --yes")
         site.bring_to_alpha()
         served_by(alpha)
 
-        alpha.shell("pkill -f 'http[.]server 8090'")
+        alpha.run("pkill -f 'http[.]server 8090'")
         served_by(beta)
-        alpha.shell(SERVE)
+        alpha.run(SERVE)
         desk.status()
-        beta.kill()
+        beta.cut_power()
         served_by(alpha)
-        beta.start()
-        beta.shell(f"{desk.sshd}; {SERVE}")
+        beta.boot()
+        beta.run(SERVE)
         (before,) = desk.status()["groups"]
 
         assert attended(site, f"holdfast upgrade {newer}", follow) == []

@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 def test_a_dropped_table_comes_back(image, tmp_path):
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         desk, client = site.desk, deploy_example(site, image)
-        on_alpha = f"ssh root@{site.lab.address('alpha')} holdfast"
+        on_alpha = f"ssh root@{site['alpha'].address()} holdfast"
         # The image's first start does not sync pg_hba.conf, so the restore needs the flush.
         assert "warning" not in desk.run("holdfast volume snapshot create shop one 2>&1")
         assert client.ask("insert into t values (2)") == ""

@@ -23,16 +23,24 @@ _FILES = {
 }
 
 
-def write(disk: Path, public_key: str) -> None:
+def write(disk: Path) -> None:
     """Make a disk with Debian, and with the sources and tests of this checkout."""
     root = disk.with_name("root")
     run("cp", "-a", debian(), root)
-    for name, text in (_FILES | {"root/.ssh/authorized_keys": public_key}).items():
+    for name, text in _FILES.items():
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(f"{text}\n")
     run("cp", "-aT", _dependencies(), root / LIBRARY)
     run("cp", "-a", "shared/holdfast", root / LIBRARY)
-    run("cp", "-a", "--parents", "tests/support", "tests/system/stock", root / LIBRARY)
+    run(
+        "cp",
+        "-a",
+        "--parents",
+        "tests/hosts",
+        "tests/support",
+        "tests/system/stock",
+        root / LIBRARY,
+    )
     run("cp", "-a", "services/holdfast", root / LIBRARY)
     # Compiling takes minutes under emulation.
     run("chroot", root, "python3", "-m", "compileall", "-q", f"/{LIBRARY}")

@@ -1,11 +1,10 @@
 """Runs inside.py in one boot of the stock machine."""
 
-import subprocess
-
 import pytest
 
-from tests.system.stock import image, machine
-from tests.system.volumes.tools import need
+from tests.hosts.host import machines
+from tests.hosts.qemu import QemuMachine
+from tests.system.stock import image
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(5400)]
 COMMAND = (
@@ -16,6 +15,10 @@ COMMAND = (
 
 
 def test_single_kinds(tmp_path):
-    need("mmdebstrap", "qemu-system-x86_64", "ssh", "mkfs.ext4")
-    with machine.booted(tmp_path) as ssh:
-        subprocess.run([*ssh, COMMAND], check=True, timeout=3000)
+    with machines(tmp_path, "stock", kind=QemuMachine) as (machine,):
+        image.write(base := tmp_path / "base.img")
+        machine.new_disk(base)
+        base.unlink()
+        machine.boot_files = image.debian()
+        machine.boot()
+        print(machine.run(COMMAND, within=3000))  # noqa: T201

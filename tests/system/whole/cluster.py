@@ -10,8 +10,9 @@ from pathlib import Path
 
 import tomlkit
 
+from tests.hosts import power
 from tests.support.debian import DEB, POSTGRESQL, adapted
-from tests.system.apps import manual, power
+from tests.system.apps import manual
 from tests.system.apps.heavy_days import ACTIONS, LargePostgreSQL
 from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario

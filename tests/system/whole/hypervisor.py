@@ -9,9 +9,9 @@ import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.system.lab.machines import OBSERVER
-from tests.system.lab.vm.fence_target import EMPTY, Host, served
-from tests.system.whole.machine import WholeMachine
+from tests.hosts.machine import WholeMachine
+from tests.hosts.network import OBSERVER
+from tests.system.guests.fence_target import EMPTY, Host, served
 
 KEY = "/root/hypervisor-key"
 

@@ -7,11 +7,12 @@ import sys
 
 import pytest
 
+from tests.hosts import firewall
 from tests.support.debian import WHOLE
 from tests.system.apps import software
 from tests.system.apps.client import Client, lost
 from tests.system.apps.site import opened
-from tests.system.whole import firewall, hypervisor
+from tests.system.whole import hypervisor
 from tests.system.whole.cluster import GROUP, HOME, LONG, Cluster, command
 
 pytestmark = [

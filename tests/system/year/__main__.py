@@ -20,17 +20,9 @@ from tests.system.year.steps import TABLE, guests
 
 PROGRAMS = {
     "systemd-nspawn": "systemd-container",
-    "dbus-daemon": "dbus",
-    "sshd": "openssh-server",
+    "mmdebstrap": "mmdebstrap",
+    "mkfs.ext4": "e2fsprogs",
     "ssh": "openssh-client",
-    "nginx": "nginx-light",
-    "pg_createcluster": "postgresql",
-    "rsync": "rsync",
-    "nbdfuse": "libnbd-bin",
-    "fusermount3": "fuse3",
-    "mkfs.xfs": "xfsprogs",
-    "busybox": "busybox",
-    "pgrep": "procps",
     "tinyproxy": "tinyproxy-bin",
     **guests.PROGRAMS,
 }
@@ -81,8 +73,6 @@ def run(steps: list[Step], title: str, again: str) -> int:
         title = f"{title}, from {released}"
     folder = Path(tempfile.mkdtemp(prefix="holdfast-year-"))
     folder.chmod(0o755)
-    if any(step.name in ("reinstall_package", "upgrade_package", "install_late") for step in steps):
-        shutil.copy(builds.package("nginx"), folder / "nginx.deb")
     say(f"{title}: {len(steps)} steps, in {folder}")
     times: Times = defaultdict(list)
     findings: list[str] = []

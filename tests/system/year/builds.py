@@ -57,14 +57,3 @@ def _install(wheels: Path, environment: Path) -> None:
     command = environment / "bin/holdfast"
     command.write_text(_ANYWHERE + command.read_text())
     (environment / "complete").touch()
-
-
-def package(name: str) -> Path:
-    """The Debian package, in the version that is installed here."""
-    version = run("dpkg-query", "--show", "--showformat=${Version}", name)
-    for found in Path("/var/cache/apt/archives").glob(f"{name}_{version}_*.deb"):
-        return found
-    with cached("deb", name, version) as (folder, missing):
-        if missing:
-            run("apt-get", "download", f"{name}={version}", folder=folder)
-    return next(folder.glob("*.deb"))

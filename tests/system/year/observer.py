@@ -7,12 +7,12 @@ import tomllib
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.system.lab.container_host import ContainerHost
+from tests.hosts.container import DebianContainer
 from tests.system.year.model import ADDRESSES, DATA, UNITS, Model, View
 from tests.system.year.outside import Outside
 
 PORTS, APP_PORT = {"nginx": 80, "wiki": 8080}, 8081
-_LOOK = f"""
+_LOOK = f"""set +e
 systemctl show --property=Id,ActiveState,InvocationID {" ".join(UNITS.values())} \
     $(ls /etc/systemd/system/*.wants | grep ^holdfast)
 echo; echo --; ip -o -4 address; pgrep -af 'httpd .* /srv/[a]pp'
@@ -21,7 +21,7 @@ echo; echo --; ip -o -4 address; pgrep -af 'httpd .* /srv/[a]pp'
 """
 
 
-def look(model: Model, machines: Iterable[ContainerHost], outside: Outside, since: float) -> View:
+def look(model: Model, machines: Iterable[DebianContainer], outside: Outside, since: float) -> View:
     """Only a write that began after `since` counts as the database's answer."""
     on = [one for one in machines if one.powered and one.name in model.places]
     asked = [one for one in model.running if one != "database"]
@@ -52,13 +52,13 @@ def look(model: Model, machines: Iterable[ContainerHost], outside: Outside, sinc
                 addresses[group].append(machine.name)
         if size := re.search(r"^size (\d+) (\d+)", rest, re.MULTILINE):
             megabytes = int(size[1]) * int(size[2]) >> 20
-        for file in machine.root.glob("var/lib/holdfast/*/cluster.toml"):
+        for file in machine.files.glob("var/lib/holdfast/*/cluster.toml"):
             if (machine.name, f"holdfast@{file.parent.name}.service") in services:
                 files[f"{machine.name}/{file.parent.name}"] = tomllib.loads(file.read_text())
     return View(answers, runs, addresses, files, services, megabytes)
 
 
-def crashes(machine: ContainerHost) -> list[str]:
+def crashes(machine: DebianContainer) -> list[str]:
     """The failures of Holdfast's units that systemd has logged since the last call."""
     read = "journalctl --quiet --output=cat --cursor-file=/var/log/year.cursor _PID=1"
     found = re.findall(r"^holdfast\S+ Failed with result.*", machine.run(read), re.MULTILINE)

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 
-from tests.system.lab.container_host import ContainerHost
-from tests.system.lab.machines import OBSERVER, http_server
+from tests.hosts.container import DebianContainer
+from tests.hosts.network import OBSERVER, http_server
 from tests.system.year.model import ADDRESSES, UNITS
 
 PORT = 8001
@@ -23,7 +23,7 @@ PAUSE = 0.1
 class Outside:
     """`faults` collects what must never happen, whenever it does."""
 
-    def __init__(self, machines: Mapping[str, ContainerHost]) -> None:
+    def __init__(self, machines: Mapping[str, DebianContainer]) -> None:
         self._machines = machines
         self.faults: list[str] = []
         self.notifications: list[dict[str, Any]] = []

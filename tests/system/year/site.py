@@ -14,11 +14,12 @@ from typing import Any
 import tomlkit
 
 from holdfast.console.deploy.machine import RELEASES
+from tests.hosts import images, mirror, power
+from tests.hosts.container import DebianContainer
+from tests.hosts.host import machines
 from tests.support import lab
 from tests.support.deployed_site import DeployedSite
-from tests.system.apps import power
-from tests.system.lab.container_host import ContainerHost
-from tests.system.lab.machines import machines
+from tests.system.guests import live_guest
 from tests.system.year import observer
 from tests.system.year.builds import Build
 from tests.system.year.model import (
@@ -42,10 +43,29 @@ NOTICED_WITHIN = 10.0
 """Seconds for which `status` may call a cluster healthy whose groups are not served."""
 CLEAR = r"holdfast (node|group) clear \w+"
 """A year's failures within minutes rightly lead to quarantines, which a person ends."""
+PACKAGES = (
+    *("busybox", "curl", "e2fsprogs", "fuse3", "libnbd-bin", "nginx-light", "openssl"),
+    *("postgresql", "procps", "python3", "rsync", "xfsprogs"),
+    *(name for name in live_guest.PACKAGES if not name.startswith("-")),
+)
+"""What the operator has installed on each machine. No service of these is enabled."""
 _SERVER = f"""set -e
 cd "$1"
 install {power.AGENT} usr/sbin/
-# These are of the machine below. `prepare_for_database` gives a host the package's own database.
+# A number of seconds in /etc/slow-boot delays the remote file systems of the next boot.
+cat >etc/systemd/system/slow-nas.service <<'END'
+[Unit]
+ConditionPathExists=/etc/slow-boot
+DefaultDependencies=no
+After=network-online.target
+Before=remote-fs.target
+[Service]
+Type=oneshot
+ExecStart=sh -c 'read seconds </etc/slow-boot; rm /etc/slow-boot; sleep $$seconds'
+END
+mkdir -p etc/systemd/system/remote-fs.target.wants
+ln -s ../slow-nas.service etc/systemd/system/remote-fs.target.wants
+# `prepare_for_database` gives a host the package's own database.
 rm -rf etc/postgresql/* var/lib/postgresql/* var/log/postgresql/*
 [ $2 != {WITNESS} ] || exit 0
 echo $2 >var/www/html/index.html
@@ -63,11 +83,11 @@ done; done
 """
 
 
-class Site(DeployedSite[ContainerHost]):
+class Site(DeployedSite[DebianContainer]):
     within = WITHIN
 
     def __init__(
-        self, folder: Path, made: list[ContainerHost], builds: Mapping[str, Build], model: Model
+        self, folder: Path, made: list[DebianContainer], builds: Mapping[str, Build], model: Model
     ) -> None:
         super().__init__(folder, made, made[0].namespace)
         self.builds = builds
@@ -106,12 +126,14 @@ class Site(DeployedSite[ContainerHost]):
         machine = self.machines[name]
         if machine.boots:
             self.lost_disks.add(name)
-        machine.new_disk()
-        lab.run("sh", "-c", _SERVER, "sh", str(machine.root), name)
+        machine.new_disk(images.minimal(*PACKAGES))
+        # Steps edit the operator's files moments before a power cut.
+        machine.loses_unsynced_writes = False
+        with machine.disk_mounted() as root:
+            lab.run("sh", "-c", _SERVER, "sh", str(root), name)
         for build in self.builds.values():
             role = "" if name == WITNESS else "-host"
             machine.read_only[RELEASES / f"{build.release}{role}"] = build.environment
-        (machine.root / RELEASES.relative_to("/")).mkdir(exist_ok=True)
 
     def boot(self, *names: str) -> None:
         for name in names:
@@ -121,13 +143,12 @@ class Site(DeployedSite[ContainerHost]):
     def booted(self, *names: str) -> None:
         for name in names:
             self.machines[name].booted()
-            self.machines[name].run(self.desk.sshd)
 
     @property
-    def hosts(self) -> list[ContainerHost]:
+    def hosts(self) -> list[DebianContainer]:
         return [self.machines[name] for name in HOSTS]
 
-    def owner(self, group: str) -> ContainerHost:
+    def owner(self, group: str) -> DebianContainer:
         """Where the group ran at the last check."""
         return self.machines[next(iter(self.view.runs[group]))]
 
@@ -219,25 +240,28 @@ class Site(DeployedSite[ContainerHost]):
         told = "".join(json.dumps(one) + "\n" for one in self.outside.notifications)
         (folder / "notifications.jsonl").write_text(told)
         for name in self.machines:
+            (folder / f"{name}.journal").touch()
             self.keep_journal(name, folder)
 
     def keep_journal(self, name: str, folder: Path | None = None) -> None:
         """Appends, so that the journal of a disk that a step destroys is kept too."""
-        root, folder = self[name].root, folder or self.folder
+        machine, folder = self[name], folder or self.folder
+        if not (journal := machine.journal()):
+            return
         with (folder / f"{name}.journal").open("a") as file:
-            file.write(self[name].journal())
-        for log in (*root.glob("var/lib/holdfast/**/*.log"), *root.glob("var/log/postgresql/*")):
-            shutil.copy(log, folder / f"{name}.{log.parent.name}.{log.name}")
+            file.write(journal)
+        with machine.disk_mounted() as root:
+            for log in *root.glob("var/lib/holdfast/**/*.log"), *root.glob("var/log/postgresql/*"):
+                shutil.copy(log, folder / f"{name}.{log.parent.name}.{log.name}")
 
 
 @contextlib.contextmanager
 def opened(folder: Path, builds: Mapping[str, Build], model: Model) -> Iterator[Site]:
     """No machine has a disk yet. After a failure the folder has the journals."""
     with contextlib.ExitStack() as stack:
-        made = stack.enter_context(machines(folder, *HOSTS, WITNESS, THIRD, kind=ContainerHost))
-        for one in made:
-            stack.callback(one.discard)
+        made = stack.enter_context(machines(folder, *HOSTS, WITNESS, THIRD, kind=DebianContainer))
         stack.enter_context(lab.inside(made[0].namespace))
+        stack.enter_context(mirror.proxy(images.minimal(*PACKAGES)))
         site = Site(folder, made, builds, model)
         with site.outside.running(), power.switch(made, site.outside.fenced), site.in_use():
             yield site

@@ -1,4 +1,4 @@
-"""Which checks a guest may excuse, and when. tests/system/lab/vm/test_probes.py has real guests."""
+"""Which checks a guest may excuse, and when. tests/system/guests/test_probes.py has real guests."""
 
 import asyncio
 

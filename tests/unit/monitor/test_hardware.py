@@ -1,6 +1,6 @@
 """The probes of disks, memory and sensors, on files laid out as the kernel's.
 
-tests/system/lab/test_hardware.py has a real RAID array and the real smartctl.
+tests/system/storage/test_hardware.py has a real RAID array and the real smartctl.
 """
 
 import asyncio

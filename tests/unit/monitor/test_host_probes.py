@@ -1,6 +1,6 @@
 """The probes of the host's kernel, devices, file systems and network.
 
-tests/system/lab/test_host_probes.py shows them real faults.
+tests/system/storage/test_host_probes.py shows them real faults.
 """
 
 import asyncio

@@ -60,7 +60,7 @@ async def test_a_stopped_process_beside_a_busy_one_has_no_excuse() -> None:
     [(1, False, "killed-by-limit"), (1, True, "killed-by-limit"), (0, False, "killed-by-host")],
 )
 async def test_a_kill_is_reported_before_the_death(tmp_path: Path, oom, vanishes, probe) -> None:
-    """Files stand in for the memory controller, which tests/system/lab/test_limits.py uses."""
+    """Files stand in for the memory controller, which tests/system/storage/test_limits.py uses."""
     own = tmp_path / "slice" / "web.service"
     own.mkdir(parents=True)
     for group in (own, own.parent):

@@ -1,4 +1,4 @@
-"""Who can define a domain on a node. tests/system/apps/test_guest_protection.py uses libvirt."""
+"""Who can define a domain on a node. tests/system/guests/test_guest_protection.py uses libvirt."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Flushes against a scripted guest agent. tests/system/lab/vm/test_flush.py has a real guest."""
+"""Flushes against a scripted guest agent. tests/system/guests/test_flush.py has a real guest."""
 
 import asyncio
 

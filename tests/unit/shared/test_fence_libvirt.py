@@ -1,4 +1,4 @@
-"""What libvirt's answers prove of a guest. tests/system/lab/vm asks a real libvirtd."""
+"""What libvirt's answers prove of a guest. tests/system/guests asks a real libvirtd."""
 
 from pathlib import Path
 

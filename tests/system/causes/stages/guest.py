@@ -20,7 +20,7 @@ from tests.support.waiting import gone, wait_for
 from tests.system.causes.stages import host
 from tests.system.causes.table import SWITCHOVER
 from tests.system.causes.trial import Injected
-from tests.system.lab.vm.linux_guest import (
+from tests.system.guests.linux_guest import (
     NVME,
     OWN_RUN,
     SYSTEMCTL,

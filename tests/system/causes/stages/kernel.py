@@ -7,12 +7,14 @@ import sys
 import time
 from pathlib import Path
 
+from tests.hosts.host import machines, need
+from tests.hosts.machine import WholeMachine
+from tests.hosts.network import HERE_OCTET, LAN, OTHER_SAN, SAN
 from tests.system.causes import trial
 from tests.system.causes.trial import Injected
-from tests.system.lab import shared_disk
-from tests.system.lab.cluster import KEPT, Cluster
-from tests.system.lab.machines import HERE_OCTET, LAN, OTHER_SAN, SAN, machines, need
-from tests.system.lab.shop import all_well
+from tests.system.storage import shared_disk
+from tests.system.storage.cluster import KEPT, Cluster
+from tests.system.storage.shop import all_well
 
 SERVICE = Path(__file__).with_name("service.py")
 SETTLES_WITHIN = 180.0
@@ -105,7 +107,7 @@ class Site:
 @contextlib.contextmanager
 def running(folder):
     need(*shared_disk.TOOLS, "mdadm", "nbdkit", "nbd-client", "fsfreeze")
-    with machines(folder, "alpha", "beta", "storage") as (*hosts, storage):
+    with machines(folder, "alpha", "beta", "storage", kind=WholeMachine) as (*hosts, storage):
         storage.boot()
         shared_disk.share(storage)
         for one in hosts:

@@ -4,7 +4,7 @@ import itertools
 import time
 from dataclasses import replace
 
-from tests.system.lab.machines import LAN, SAN
+from tests.hosts.network import LAN, SAN
 from tests.system.year.drawing import Arguments
 from tests.system.year.model import (
     HOSTS,
@@ -19,7 +19,8 @@ SLOW = 20
 
 
 def _slow_down(site: Site, place: str) -> None:
-    (site.machines[place].root / "etc/slow-boot").write_text(f"{SLOW}\n")
+    with site.machines[place].disk_mounted() as root:
+        (root / "etc/slow-boot").write_text(f"{SLOW}\n")
 
 
 def lose(site: Site, place: str) -> None:

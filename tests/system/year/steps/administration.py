@@ -6,8 +6,9 @@ from tests.system.year.model import HOSTS, UNITS
 from tests.system.year.site import WITHIN, Site
 from tests.system.year.table import each, step
 
-_REPACK = """set -e; cd $(mktemp -d); dpkg-deb -R {0}/nginx.deb new
-sed -i '/^Version:/s/$/+{1}/' new/DEBIAN/control; dpkg-deb -Znone -b new {0}/nginx-new.deb"""
+DOWNLOAD = "[ -e nginx.deb ] || { apt-get download nginx; mv nginx_*.deb nginx.deb; }"
+_REPACK = """rm -rf new; dpkg-deb -R nginx.deb new
+sed -i '/^Version:/s/$/+{}/' new/DEBIAN/control; dpkg-deb -Znone -b new nginx-new.deb"""
 _CERTIFICATE = "/etc/ssl/private/year.pem"
 _RENEW = f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=year \
     -days 90 -keyout {_CERTIFICATE} -out {_CERTIFICATE} 2>&1
@@ -59,9 +60,9 @@ def systemctl(site: Site, group: str, host: str, verb: str) -> None:
 
 @step(1, _with_nginx(first=HOSTS))
 def upgrade_package(site: Site, first: str) -> None:
-    site.desk.run(_REPACK.format(site.folder, _actions(site)))
+    script = f"{DOWNLOAD}; {_REPACK.format(_actions(site))}; dpkg -i nginx-new.deb"
     for host in sorted(HOSTS, key=lambda name: name != first):
-        _harmless(site, "nginx", host, f"dpkg -i {site.folder}/nginx-new.deb")
+        _harmless(site, "nginx", host, script)
 
 
 @step(1, _with_nginx())
@@ -69,7 +70,7 @@ def install_late(site: Site) -> None:
     """The standby gets the package after Holdfast."""
     [standby] = [host for host in HOSTS if site.machines[host] is not site.owner("nginx")]
     site.machines[standby].run("dpkg --remove --force-depends nginx 2>&1", within=WITHIN)
-    _harmless(site, "nginx", standby, f"dpkg -i {site.folder}/nginx.deb")
+    _harmless(site, "nginx", standby, f"{DOWNLOAD}; dpkg -i nginx.deb")
     site.desk.run("holdfast try nginx")
 
 

@@ -5,10 +5,10 @@ from typing import Any
 
 import tomlkit
 
+from tests.hosts.network import OBSERVER
 from tests.support import lab
 from tests.support.debian import POSTGRESQL
 from tests.system.apps import manual
-from tests.system.lab.machines import OBSERVER
 from tests.system.year import outside
 from tests.system.year.model import (
     ADDRESSES,
@@ -78,7 +78,7 @@ def add_database(site: Site) -> None:
     """Write the group by hand, which `move_database` leaves to `protect`."""
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
     _create_database(site)
-    lab.run("mv", f"{alpha.root}{data}/{POSTGRESQL}", f"{site.folder}/data")
+    lab.run("mv", f"{alpha.files}{data}/{POSTGRESQL}", f"{site.folder}/data")
     # A new file system is refused on a mount point that has files.
     site.machines["beta"].run(f"mv {data}/{POSTGRESQL} {data}-{POSTGRESQL}.old")
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
@@ -95,7 +95,7 @@ def add_database(site: Site) -> None:
 
     hosts = [one for one in HOSTS if site.machines[one].does(f"mountpoint {data}")[0] == 0]
     assert len(hosts) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
-    site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/{POSTGRESQL}")
+    lab.run("cp", "-a", f"{site.folder}/data", f"{site[hosts[0]].files}{data}/{POSTGRESQL}")
     unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
     site.apply(
         lambda file: file["groups"]["database"]["resources"].update(unit), "--restart database"
@@ -129,7 +129,7 @@ def _create_database(site: Site) -> None:
         f"runuser -u postgres -- /usr/lib/postgresql/{POSTGRESQL}/bin/postgres --single "
         f"-D /etc/postgresql/{POSTGRESQL}/main postgres"
     )
-    lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
+    lab.run("cp", "-a", f"{alpha.files}/etc/postgresql", f"{site.folder}/")
     alpha.run("systemctl enable postgresql")
     prepare_for_database(site, "beta")
 
@@ -138,7 +138,7 @@ def prepare_for_database(site: Site, host: str) -> None:
     """A standby has the empty database that its package makes, and alpha's configuration."""
     machine = site.machines[host]
     machine.run(f"pg_createcluster {POSTGRESQL} main -- --no-sync")
-    lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.root}/etc/")
+    lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.files}/etc/")
     machine.run("systemctl enable postgresql")
 
 

@@ -6,7 +6,6 @@ import tomllib
 from dataclasses import replace
 from pathlib import Path
 
-from holdfast.console.deploy.machine import STATE, STORE
 from tests.support import disks
 from tests.system.year.model import DATA, HOSTS, Model
 from tests.system.year.site import Site
@@ -30,16 +29,17 @@ def owner_and_standby(site: Site) -> tuple[str, str]:
     return owner, next(one for one in HOSTS if one != owner)
 
 
-def _copy(site: Site, host: str) -> Path:
+def _copy(site: Site, host: str, root: Path | None = None) -> Path:
+    """Return the file of the host's copy. A host that is off needs its mounted `root`."""
     path: str = tomllib.loads(site.applied)["volumes"][site.volume]["members"][host]["path"]
-    return site.machines[host].root / path.lstrip("/")
+    return (root or site.machines[host].files) / path.lstrip("/")
 
 
 def _write_file(site: Site) -> bytes:
     """Write FILE durably with new content, which is returned."""
     content = os.urandom(64 * BLOCK)
-    (site.folder / "content").write_bytes(content)
-    site.owner("database").run(f"dd if={site.folder}/content of={FILE} conv=fsync status=none")
+    (site.owner("database").files / "run/content").write_bytes(content)
+    site.owner("database").run(f"dd if=/run/content of={FILE} conv=fsync status=none")
     return content
 
 
@@ -63,11 +63,12 @@ def catch_up_stopped(site: Site) -> None:
     content = _write_file(site)
     site.disturbs(groups=["database"])
     site.desk.run("holdfast stop database")
-    copies = _copy(site, owner), _copy(site, standby)
-    assert disks.differences(*copies)
+    with site[standby].disk_mounted() as root:
+        assert disks.differences(_copy(site, owner), _copy(site, standby, root))
     site.boot(standby)
     site.check(replace(site.model, stopped=site.model.stopped | {"database"}))
     assert _in_sync(site), "`status` is healthy, and a copy is behind"
+    copies = _copy(site, owner), _copy(site, standby)
     assert not disks.differences(*copies), "two copies in sync are not the same"
     site.desk.run(f"holdfast start database --on {standby}")
     site.check()
@@ -77,21 +78,21 @@ def catch_up_stopped(site: Site) -> None:
 
 @step(1, lambda model: each(rebooted=(False, True) if served(model) else ()), planned=False)
 def restore_snapshot(site: Site, rebooted: bool) -> None:
-    """The standby's copy and state folders go back to a snapshot, and it then takes over.
+    """The standby's disk goes back to a snapshot, and it then takes over.
 
     `rebooted`: the owner reboots meanwhile, and so forgets what it knew of the standby.
     """
     owner, standby = owner_and_standby(site)
     lose(site, standby)
-    states = [site.machines[standby].root / one.relative_to("/") for one in (STATE, STORE)]
-    snapshot = disks.Snapshot(site.folder / "snapshot", _copy(site, standby), *states)
+    site[standby].save_disk()
     site.boot(standby)
     site.check()
     content = _write_file(site)
     aged = len(site.outside.acknowledged) + AGED
     site.until(f"{AGED} commits", lambda: len(site.outside.acknowledged) >= aged)
     lose(site, standby)
-    snapshot.restore()
+    site.keep_journal(standby)
+    site[standby].restore_disk()
     site.restored_disks.add(standby)
     if rebooted:
         reboot(site, owner, slow=False)

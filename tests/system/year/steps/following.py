@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from tests.hosts.network import OBSERVER
 from tests.support import hetzner
-from tests.system.lab.machines import OBSERVER
 from tests.system.year.model import HOSTS
 from tests.system.year.site import Site
 from tests.system.year.table import step

@@ -1,32 +1,14 @@
 """A virtual machine is adopted, moved live, and given back, all in one boot."""
 
-from tests.system.apps import live_guest
+from tests.system.guests import live_guest
 from tests.system.year.site import Site
 from tests.system.year.steps.accidents import reboot
 from tests.system.year.steps.following import follow
 from tests.system.year.table import step, when
 
-PROGRAMS = {
-    "libvirtd": "libvirt-daemon",
-    "virsh": "libvirt-clients",
-    "qemu-system-x86_64": "qemu-system-x86",
-    "qemu-img": "qemu-utils",
-    "gcc": "gcc libc6-dev",
-    "cpio": "cpio",
-    "depmod": "kmod",
-}
+PROGRAMS = {"gcc": "gcc libc6-dev", "cpio": "cpio", "depmod": "kmod"}
 IMAGE = "/var/lib/libvirt/images/erp.qcow2"
-# The hosts have this machine's programs, but no package has configured them.
-_LIBVIRT = """set -e
-mkdir -p /var/lib/libvirt/images /var/log/libvirt /etc/libvirt
-id libvirt-qemu || useradd --system --user-group libvirt-qemu
-printf '%s\\n' 'security_driver = "none"' 'stdio_handler = "file"' >/etc/libvirt/qemu.conf
-printf '%s\\n' 'auth_unix_ro = "none"' 'auth_unix_rw = "none"' >/etc/libvirt/libvirtd.conf
-printf '%s\\n' [Unit] After=network.target [Service] Type=notify ExecStart=/usr/sbin/libvirtd \
-    KillMode=process [Install] WantedBy=multi-user.target >/etc/systemd/system/libvirtd.service
-systemctl enable libvirtd
-"""
-_REMOVE = """
+_REMOVE = """set +e
 virsh destroy erp; virsh undefine erp
 systemctl disable --now libvirtd; rm -f /var/lib/libvirt/images/erp*
 """
@@ -39,7 +21,7 @@ def adopt_guest(site: Site) -> None:
     alpha, beta = site.hosts
     there = f"ssh root@{alpha.address()} holdfast"
     for host in site.hosts:
-        host.run(_LIBVIRT)
+        host.run("systemctl enable --now libvirtd virtlogd.socket")
     live_guest.set_up(site.hosts)
     alpha.run(f"qemu-img create -q -f qcow2 {IMAGE} 32M")
     live_guest.define(alpha, live_guest.FILE_DISK.format(format="qcow2", path=IMAGE, target="vda"))

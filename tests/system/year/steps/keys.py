@@ -10,7 +10,7 @@ from tests.system.year.table import each, step, when
 
 
 def _server_key(site: Site, place: str) -> str:
-    return (site.machines[place].root / "etc/holdfast/secrets/server.key").read_text()
+    return (site.machines[place].files / "etc/holdfast/secrets/server.key").read_text()
 
 
 @step(1, lambda model: each(place=("beta", WITNESS)), planned=False)
@@ -76,4 +76,4 @@ def personal_key(site: Site) -> None:
 def remove_shared_key(site: Site) -> None:
     site.desk.run("holdfast operator add bob; holdfast operator remove shared")
     assert not json.loads(site.desk.run("holdfast operator list --json"))["unsigned_requests"]
-    assert not list(site.machines["alpha"].root.glob("etc/holdfast/**/operator.nk"))
+    assert not list(site.machines["alpha"].files.glob("etc/holdfast/**/operator.nk"))

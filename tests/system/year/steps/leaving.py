@@ -11,7 +11,7 @@ from tests.system.year.steps.accidents import reboot
 from tests.system.year.steps.changes import protect_database
 from tests.system.year.table import each, step
 
-_TRACES = "ls -d /etc/systemd/system/{unit}.d/50-holdfast* /run/holdfast/units/{unit} 2>&-; true"
+_TRACES = "ls -d /etc/systemd/system/{unit}.d/50-holdfast* /run/holdfast/units/{unit} 2>&- || :"
 
 
 def _groups(model: Model) -> list[Arguments]:

@@ -1,7 +1,7 @@
 """A channel whose receiver the places reach only through a proxy."""
 
+from tests.hosts.network import OBSERVER
 from tests.support.proxy import chat_behind_a_proxy
-from tests.system.lab.machines import OBSERVER
 from tests.system.year.site import Site
 from tests.system.year.table import step, when
 

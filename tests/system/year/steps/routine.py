@@ -12,6 +12,7 @@ from tests.system.year.model import (
 )
 from tests.system.year.site import WITHIN, Site
 from tests.system.year.steps.accidents import lose, reboot
+from tests.system.year.steps.administration import DOWNLOAD
 from tests.system.year.steps.changes import fence_flag, prepare_for_database
 from tests.system.year.steps.evidence import acknowledge_losses, verify_backup
 from tests.system.year.table import each, step, when
@@ -122,7 +123,7 @@ def doctor(site: Site) -> None:
     beta.run("systemctl enable holdfast@recovery 2>&-")
 
     packed = (
-        "cd /run && holdfast report r.tgz; tar -xzOf r.tgz --wildcards '*/beta/logs/*'; rm r.tgz"
+        "cd /run; holdfast report r.tgz || :; tar -xzOf r.tgz --wildcards '*/beta/logs/*'; rm r.tgz"
     )
     assert "recovery@beta" in witness.run(packed, within=3 * WITHIN)
 
@@ -151,7 +152,7 @@ def upgrade(site: Site) -> None:
 def renew(site: Site) -> None:
     site.desk.run("holdfast init --renew; holdfast deploy")
     for place in site.model.places:
-        there = site.machines[place].root / "etc/holdfast/secrets/server.pem"
+        there = site.machines[place].files / "etc/holdfast/secrets/server.pem"
         assert there.read_text() == (site.desk.home / place / "server.pem").read_text(), place
 
 
@@ -207,8 +208,9 @@ def restore(site: Site, place: str) -> None:
     machine, release = site.machines[place], site.builds[site.model.version].release
     if place in HOSTS:
         prepare_for_database(site, place)
+    machine.put(site.folder / "backup.tar.gz", "/root/backup.tar.gz")
     machine.run(
-        f"/opt/holdfast-releases/{release}*/bin/holdfast restore {site.folder}/backup.tar.gz "
+        f"/opt/holdfast-releases/{release}*/bin/holdfast restore /root/backup.tar.gz "
         f"--place {place} --out /etc/holdfast"
     )
     site.desk.run("holdfast deploy wheels")
@@ -221,7 +223,7 @@ def restore(site: Site, place: str) -> None:
 def reinstall_package(site: Site, host: str) -> None:
     if host in site.view.runs["nginx"]:  # the package's own scripts restart it
         site.disturbs(groups=["nginx"])
-    site.machines[host].run(f"dpkg -i {site.folder}/nginx.deb", within=WITHIN)
+    site.machines[host].run(f"{DOWNLOAD}; dpkg -i nginx.deb", within=WITHIN)
 
 
 @step(2, lambda model: each(place=model.places))

@@ -31,7 +31,7 @@ def _add(file: Any) -> None:
 
 @step(1, after=lambda model: model.configured(), planned=False)
 def spin(site: Site) -> None:
-    folders = {host: site.machines[host].root / FOLDER.lstrip("/") for host in HOSTS}
+    folders = {host: site.machines[host].files / FOLDER.lstrip("/") for host in HOSTS}
     for folder in folders.values():
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir()

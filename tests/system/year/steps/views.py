@@ -13,7 +13,7 @@ from tests.system.year.steps.routine import switchover
 from tests.system.year.table import each, step
 
 IMAGE = "/var/tmp/database.tar"
-_LEFT = """
+_LEFT = """set +e
 findmnt -rno TARGET | grep rehearsal
 grep -l holdfast_rehearsal /proc/[0-9]*/cgroup
 find /run/holdfast-rehearsal -mindepth 1 -maxdepth 1 2>&-

@@ -1,4 +1,4 @@
-"""The kind against a scripted agent of Windows. tests/system/lab/vm has a real Linux guest."""
+"""The kind against a scripted agent of Windows. tests/system/guests has a real Linux guest."""
 
 import asyncio
 import contextlib

@@ -1,0 +1,1 @@
+"""The three kinds of test host, and their network. See README.md."""

@@ -1,0 +1,46 @@
+"""Fencing is required and there is no power switch: the kernel's watchdog ends the old owner."""
+
+import pytest
+
+from tests.system.storage import storages
+from tests.system.storage.shop import CLUSTER, opened
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+# The first watchdog of such a kernel is its host's own, which is not there.
+WATCHDOGS = """
+[nodes.alpha.watchdog]
+device = "/dev/watchdog1"
+[nodes.beta.watchdog]
+device = "/dev/watchdog1"
+"""
+
+
+def reach(host, storage):
+    storages.ISCSI.reach(host, storage)
+    host.run("modprobe softdog nowayout=0 soft_panic=1")
+
+
+def test_a_shared_disk_is_taken_from_a_host_whose_recovery_hangs(tmp_path):
+    text = CLUSTER.replace("lease-only", "required") + WATCHDOGS
+    with opened(tmp_path, storages.ISCSI._replace(reach=reach), cluster_file=text) as shop:
+        with shop.moving() as (owner, other):
+            owner.run("pkill -STOP -f 'holdfast[.]recovery'")
+            owner.panics()
+            assert other.name not in {one.host for one in shop.ear.told}, "it began too early"
+        shop.shows('"proof":"watchdog', "events --json --since all")
+
+
+def test_a_blacklisted_driver_is_loaded_again_after_a_reboot(tmp_path):
+    text = CLUSTER.replace("lease-only", "required") + WATCHDOGS
+    with opened(tmp_path, storages.ISCSI._replace(reach=reach), cluster_file=text) as shop:
+        _, standby = shop.settled()
+        standby.cut_power()
+        standby.boot()
+        storages.ISCSI.reach(standby, shop.storage)
+        lines = "blacklist softdog\noptions softdog nowayout=0"
+        standby.run(f"mkdir -p /run/modprobe.d; echo '{lines}' >/run/modprobe.d/a.conf")
+        standby.run("test ! -e /dev/watchdog1")
+        shop.cluster.start(standby)
+        shop.cluster.until(lambda now: all(one.lease_valid for one in now.nodes), "both are back")
+        with shop.moving() as (owner, _):
+            owner.cut_power()
