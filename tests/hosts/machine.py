@@ -123,10 +123,6 @@ class WholeMachine(Host):
         """End process 1, so that the kernel panics. The machine is off afterwards."""
         with contextlib.suppress(OSError, ValueError):  # the answer may never come
             self.does("kill -INT 1", within=1)
-        self.panics()
-
-    def panics(self) -> None:
-        """Wait until the kernel has panicked. The machine is off afterwards."""
         self._process.wait(WITHIN)
         self._await_output("Kernel panic")
         self.cut_power()

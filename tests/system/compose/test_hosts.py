@@ -86,6 +86,7 @@ def crash(site: ComposeSite, service: str) -> None:
     site.until("the service restarts", lambda: alpha.docker(*pid) not in ("0\n", killed))
 
 
+@pytest.mark.part(1)
 def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
     newer = derived(image, "holdfast-newer:test")
     with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
@@ -108,6 +109,7 @@ def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
         assert client.ask("select count(*) from t") == "2"
 
 
+@pytest.mark.part(2)
 def test_the_database_outlives_a_new_setting_and_a_crash(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, desk, client = site.machines["alpha"], site.desk, deploy_example(site, image)
@@ -121,6 +123,7 @@ def test_the_database_outlives_a_new_setting_and_a_crash(image: str, tmp_path: P
         assert serving(alpha) == before
 
 
+@pytest.mark.part(1)
 def test_a_project_is_protected_with_its_named_volume_and_returned(
     image: str, tmp_path: Path
 ) -> None:
@@ -156,6 +159,7 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
         assert "nbd" not in alpha.run("findmnt") + beta.run("findmnt")
 
 
+@pytest.mark.part(1)
 def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_path: Path) -> None:
     node = node_example(tmp_path)
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
@@ -181,6 +185,7 @@ def test_the_database_outlives_its_host_and_subscribers_hear_it(image: str, tmp_
         assert not beta.runs("shop-database")
 
 
+@pytest.mark.part(2)
 def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         beta, desk, client = site.machines["beta"], site.desk, deploy_example(site, image)
@@ -203,6 +208,7 @@ def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: P
         desk.status()
 
 
+@pytest.mark.part(2)
 def test_the_database_is_rescued_and_gets_new_machines(image: str, tmp_path: Path) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, witness = site.machines.values()

@@ -10,7 +10,7 @@ from tests.hosts.network import OBSERVER
 from tests.support.compose_site import PLACES, compose_site
 from tests.support.proxy import chat_behind_a_proxy
 
-pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800), pytest.mark.part(1)]
 SPARE = "10.9.0.4"
 LEDGER = """
 [volumes.ledger]

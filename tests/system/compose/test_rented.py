@@ -11,7 +11,7 @@ from tests.support.compose_site import PLACES, compose_site, derived
 from tests.support.containers import docker
 from tests.system.apps.light_witness import THIS, attended
 
-pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800), pytest.mark.part(2)]
 
 FLOATING = "203.0.113.10"
 SERVE = "setsid python3 -m http.server 8090 --directory /srv >/dev/null 2>&1 &"

@@ -5,7 +5,7 @@ import pytest
 from tests.support.compose_site import compose_site
 from tests.system.compose.test_hosts import deploy_example
 
-pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800), pytest.mark.part(2)]
 
 
 def test_a_dropped_table_comes_back(image, tmp_path):

@@ -1,52 +1,19 @@
 """What happens to the guest of docs/examples/vm.toml."""
 
 import re
-import time
 
 import pytest
 
 from tests.hosts.network import OUT
-from tests.system.guests import guest
-from tests.system.guests.office import WITHIN, example, opened
+from tests.system.guests.office import example, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(1)]
 
 
 @pytest.fixture(scope="module")
 def office(tmp_path_factory):
     with opened(tmp_path_factory.mktemp("lab"), example()) as made:
         yield made
-
-
-def test_no_second_copy_and_no_needless_start(office):
-    owner, other = office.settled()
-    started = len(office.console.links)
-    assert "Holdfast protects erp" in other.does("virsh start erp")[1]
-    owner.run("pid=$(cat /run/libvirtd.pid); kill $pid; tail --pid $pid -f /dev/null")
-    owner.run(guest.LIBVIRTD)
-    office.console.press(b"r")
-    office.boots_with_every_write(owner)
-    assert office.settled()[0] is owner
-    assert len(office.console.links) == started
-
-
-def test_try_names_what_the_other_host_lacks(office):
-    _, other = office.settled()
-    other.run("ip link set br0 down; ip link set br0 name spare")
-    try:
-        # A node that is slow to look says that it could not.
-        deadline = time.monotonic() + WITHIN
-        while "no bridge br0" not in (said := office.cluster.holdfast("try erp")[1]):
-            assert time.monotonic() < deadline, said
-    finally:
-        other.run("ip link set spare name br0 up")
-    office.holdfast("try erp")
-
-
-def test_a_guest_that_panics_is_restarted(office):
-    owner, _ = office.settled()
-    office.console.press(b"p")
-    office.boots_with_every_write(owner)
 
 
 def test_a_guest_whose_volume_breaks_away_is_restarted(office):

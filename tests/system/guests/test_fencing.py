@@ -15,7 +15,7 @@ from tests.support.waiting import wait_for
 from tests.system.guests.fence_target import EMPTY, PASSWORD, Host, served
 from tests.system.guests.linux_guest import WITHIN
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(450)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(450), pytest.mark.part(2)]
 
 
 @pytest.fixture

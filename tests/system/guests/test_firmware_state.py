@@ -14,7 +14,7 @@ from tests.hosts.host import need
 from tests.system.guests import test_migration as bare
 from tests.system.guests.test_migration import Pair, until
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.part(2)]
 hosts = bare.hosts
 UUID = "5d1c7a52-90b3-4e0f-8c47-2f6a1be3d906"
 DOMAIN = f"""\

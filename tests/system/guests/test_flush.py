@@ -15,7 +15,7 @@ from tests.support.cluster_fixture import running
 from tests.support.volume_cluster import VOLUME, VolumeCluster
 from tests.system.guests.linux_guest import OWN_RUN, WEB, WITHIN, disk, entering, hypervisor
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200), pytest.mark.part(3)]
 START_UP = f"""
 modprobe -a crc32c_generic ext4; mke2fs /dev/vda; mount -t ext4 /dev/vda /mnt
 echo 0 >/proc/sys/vm/dirty_writeback_centisecs

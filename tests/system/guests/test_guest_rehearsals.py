@@ -12,7 +12,7 @@ from holdfast.local.rehearsing import SLICE
 from tests.system.apps.site import opened
 from tests.system.guests import rehearsed
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600), pytest.mark.part(3)]
 ROUNDS = int(os.environ.get("REHEARSALS", "2"))
 CLONE = "pgrep -f '[g]uest=rehearsal-'"
 # A rehearsal must leave these as they were. The guest greets the host, so br0 would count a packet.

@@ -28,7 +28,7 @@ from tests.system.guests.linux_guest import (
     hypervisor,
 )
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200), pytest.mark.part(2)]
 START_UP = """
 modprobe -a crc32c_generic ext4; mount -t ext4 -o sync /dev/vda /mnt
 mkdir /www; echo ok >/www/index.html

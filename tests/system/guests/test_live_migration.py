@@ -189,6 +189,7 @@ def test_an_offline_move_boots_it(site, seen):
     assert len(seen.boots) == 2
 
 
+@pytest.mark.draw(3)
 @pytest.mark.parametrize("victim", BOOTS)
 @pytest.mark.parametrize("step", STEPS)
 def test_a_place_loses_power(site, seen, step, victim):

@@ -9,7 +9,7 @@ from tests.system.guests import guest
 from tests.system.guests.office import example, opened
 from tests.system.storage.cluster import KEPT
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(3)]
 VOLUME = f"""
 [volumes.erp-memory]
 driver = "replicated"

@@ -7,7 +7,6 @@ import re
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -20,11 +19,9 @@ from tests.support.nats import free_ports
 from tests.support.waiting import wait_for
 from tests.system.guests import guest
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(400), pytest.mark.part(2)]
 WITHIN = 90.0
 QEMU = "$(cat /run/libvirt/qemu/erp.pid)"
-ON_A_SHARE = """<disk type="file"><driver name="qemu" type="raw" cache="none"/>
-<source file="/run/share/disk.raw"/><target dev="vda" bus="virtio"/></disk>"""
 UEFI = """<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>
 <nvram template="/usr/share/OVMF/OVMF_VARS.fd">/var/lib/libvirt/qemu/nvram/erp.fd</nvram></os>"""
 COMMANDLINE = '<commandline xmlns="http://libvirt.org/schemas/domain/qemu/1.0">'
@@ -194,10 +191,6 @@ def pair(hosts):
             host.do("stop", reset=True)
 
 
-def on_a_share(text):
-    return re.sub(r"(?s)<disk.*</disk>", ON_A_SHARE, text)
-
-
 def filled(text):
     """With memory that takes a minute to send slowly."""
     return text.replace(">16<", ">64<").replace("</domain>", NOISE)
@@ -210,23 +203,6 @@ def test_a_qemu_that_would_corrupt_the_guest_does_not_send_it(pair):
     pair.boot()
     pair.send()
     pair.runs_on("QEMU before 9.0")
-
-
-@pytest.mark.parametrize("change", [str, on_a_share], ids=["volume", "share"])
-def test_a_guest_goes_there_and_back(pair, change):
-    pair.define(change)
-    pair.boot()
-    for _ in range(4):
-        began = time.monotonic()
-        paused_at = pair.arrive()
-        resumed_at = pair.resume()
-        assert began < paused_at < resumed_at < time.monotonic()
-        print(f"paused for {resumed_at - paused_at:.3f} s")  # noqa: T201
-        pair.unharmed()
-        assert pair.target.state() == "shut off (migrated)"
-        assert "Holdfast protects erp" in pair.target.shell("virsh start erp")
-    for host in (pair.source, pair.target):
-        assert host.shell("pgrep --list-full --full 'virs[h]|vm.rela[y]'") == ""
 
 
 def test_uefi_and_a_tpm_come_along(pair):
@@ -287,7 +263,6 @@ def test_an_arrival_ends_without_having_run(pair, verb):
 
 FAULTS = {
     "discard": (lambda pair: pair.target.do("discard"), "closed the tunnel"),
-    "qemu": (lambda pair: pair.target.shell(f"kill -KILL {QEMU}"), "libvirt: "),
     "recovery": (lambda pair: pair.target.restart_recovery(), "closed the tunnel"),
     "silence": (lambda pair: pair.target.signal("STOP", "vm.rela[y]"), "was silent"),
 }
@@ -328,6 +303,10 @@ def test_a_migration_that_does_not_end_is_given_up(pair):
     pair.arrive()
     assert pair.resume()
     pair.unharmed()
+    assert pair.target.state() == "shut off (migrated)"
+    assert "Holdfast protects erp" in pair.target.shell("virsh start erp")
+    for host in (pair.source, pair.target):
+        assert host.shell("pgrep --list-full --full 'virs[h]|vm.rela[y]'") == ""
 
 
 @pytest.mark.parametrize(("before", "meanwhile"), [("300", "30"), ("500", "500")])

@@ -21,7 +21,7 @@ from tests.support.monitored import monitored
 from tests.support.waiting import gone, until
 from tests.system.guests.linux_guest import WEB, blank, disk, hypervisor
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.part(1)]
 LONGER_THAN_A_VERDICT = 42.0
 MOUNT = "modprobe -a crc32c_generic ext4; mke2fs /dev/vda; mount -t ext4 /dev/vda /mnt"
 WRITE = "while :; do dd if=/dev/urandom of=/dev/vda count=8 conv=fsync; sleep 1; done"

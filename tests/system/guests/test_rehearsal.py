@@ -6,21 +6,17 @@ below a process 1 of its own, with a network of its own.
 
 import asyncio
 import os
-import signal
 import subprocess
 import sys
 
 import pytest
 
-from holdfast import clock
-from holdfast.kinds.vm import clone, qemu
-from holdfast.local.stopping import end
 from tests.hosts.host import need
 from tests.support.standby import Standby
 from tests.system.guests import linux_image, rehearsed
 from tests.system.guests.linux_guest import TOOLS, hypervisor
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600), pytest.mark.part(1)]
 _OWN_HOST = """
 mount --make-rshared /; ip link set lo up
 ip link add br0 up type bridge; ip address add 192.168.77.2/24 dev br0
@@ -54,28 +50,6 @@ def prepare(host, folder, options=""):
     (folder / "erp.xml").write_text(text)
     host.virsh("define", str(folder / "erp.xml"))
     return standby
-
-
-def test_a_check_reaches_the_clone_and_a_kill_needs_no_libvirt(request, tmp_path):
-    async def scene(host, standby):
-        check = f'checks = [{{ kind = "tcp", host = "{rehearsed.GUEST}", port = 7 }}]'
-        async with standby.prepared(GROUP.format(check), "sleep 500") as (run, performing):
-            task = asyncio.create_task(performing)
-            while "run the command" not in standby.steps:
-                assert not (await asyncio.wait([task], timeout=0.1))[0], task.result()
-            process = qemu.find(clone.name(standby.id, "erp"))
-            os.kill(host.pid, signal.SIGSTOP)
-            began = clock.monotonic()
-            run.kill()
-            assert await process.ends(30)
-            print(f"QEMU is gone after {clock.monotonic() - began:.2f} s")  # noqa: T201
-            os.kill(host.pid, signal.SIGCONT)
-            await end(task)
-
-    if inside(request):
-        with hypervisor(tmp_path) as host:
-            asyncio.run(scene(host, prepare(host, tmp_path, "dhcp")))
-            assert not list(host.folder.rglob("*rehearsal-*"))
 
 
 def test_without_a_volume_and_a_check_the_agent_must_answer(request, tmp_path):

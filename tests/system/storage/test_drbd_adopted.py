@@ -6,7 +6,7 @@ from tests.hosts.network import SAN
 from tests.system.storage import storages
 from tests.system.storage.shop import opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(1)]
 VOLUME = """
 driver = "drbd"
 device = "/dev/drbd3"

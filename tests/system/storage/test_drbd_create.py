@@ -8,7 +8,7 @@ from tests.hosts.network import SAN
 from tests.system.storage import storages
 from tests.system.storage.shop import MOVED_WITHIN, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(2)]
 GIVE_UP = """
 until drbdadm cstate orders 2>&1 | grep -q 'WFConnection\\|Connecting'; do sleep 0.2; done
 drbdadm disconnect orders

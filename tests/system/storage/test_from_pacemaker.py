@@ -9,7 +9,7 @@ from tests.system.apps import manual
 from tests.system.storage import shop, storages
 from tests.system.storage.installed import InstalledCluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(2)]
 ADDRESS = f"10.9.{LAN}.10"
 UNIT = "[Service]\nExecStart=python3 -I -m http.server --directory /srv/shop 8000"
 FORMAT = """set -e

@@ -8,7 +8,7 @@ from tests.system.storage import storages
 from tests.system.storage.cluster import KEPT
 from tests.system.storage.shop import CLUSTER, EXT4, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(2)]
 MIB = 1 << 20
 FIRST = {"orders": storages.MIB, "xfs": 304, "btrfs": 256}
 """MiB of each volume; the other two are about as small as their file systems allow."""

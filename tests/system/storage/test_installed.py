@@ -1,4 +1,4 @@
-"""With each driver, on hosts installed under systemd: a restart, a power cut, a shutdown."""
+"""With each foreign driver, on hosts under systemd: a restart, a power cut, a shutdown."""
 
 import pytest
 
@@ -6,9 +6,8 @@ from tests.hosts.host import need
 from tests.system.storage import storages
 from tests.system.storage.shop import opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.draw(1), pytest.mark.part(1)]
 DRIVERS = {
-    "replicated": storages.REPLICATED,
     "drbd": storages.drbd(),
     "iscsi": storages.ISCSI,
     "nfs4": storages.nfs(4.1),

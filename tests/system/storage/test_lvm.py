@@ -5,7 +5,7 @@ import pytest
 from tests.system.storage import shared_disk, storages
 from tests.system.storage.shop import opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(1)]
 RESOURCES = """
 [groups.shop.resources.lvm]
 kind = "ocf"

@@ -6,7 +6,7 @@ from tests.hosts.network import SAN
 from tests.system.storage import storages
 from tests.system.storage.shop import opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.draw(1), pytest.mark.part(1)]
 
 
 @pytest.fixture(scope="module", params=[4.1, 3])

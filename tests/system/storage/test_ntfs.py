@@ -6,7 +6,7 @@ from tests.hosts.host import need
 from tests.system.storage import storages
 from tests.system.storage.shop import EXT4, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.draw(1), pytest.mark.part(2)]
 DISK, IMAGE = "/dev/holdfast/orders", "/srv/images/disk"
 NTFS = EXT4.replace("ext4", "ntfs")
 # On a NAS, the disk of a guest is a file.

@@ -63,6 +63,7 @@ def alpha(tmp_path_factory):
         yield machine
 
 
+@pytest.mark.draw(3)
 @pytest.mark.parametrize("agent", CASES)
 async def test_it_starts_and_stops_twice(alpha, agent):
     case = CASES[agent]

@@ -1,4 +1,4 @@
-"""With each driver, a standby rescues the group when the owner and the witness are lost."""
+"""With each foreign driver, a standby rescues the group when the owner and the witness are lost."""
 
 import pytest
 
@@ -6,10 +6,10 @@ from tests.system.storage.cluster import KEPT
 from tests.system.storage.shop import MOVED_WITHIN, opened
 from tests.system.storage.test_takeover import DRIVERS
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.draw(1), pytest.mark.part(2)]
 
 
-@pytest.mark.parametrize("driver", ["replicated", "drbd", "iscsi", "nfs4"])
+@pytest.mark.parametrize("driver", ["drbd", "iscsi", "nfs4"])
 def test_the_standby_rescues_the_group(tmp_path, driver):
     with opened(tmp_path, DRIVERS[driver]) as shop:
         with shop.moving() as (old, new):

@@ -1,4 +1,4 @@
-"""A disk of the data centre: its owner loses power, or the way to it; or everybody does."""
+"""A disk of the data centre: its owner loses the way to it, or everybody does."""
 
 import time
 from collections.abc import Iterator
@@ -6,11 +6,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.system.storage import shared_disk, storages
-from tests.system.storage.shop import Shop, all_well, opened
+from tests.system.storage.shop import Shop, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(3)]
 TOLD_WITHIN = 60.0
-TRIES = 20
 
 
 @pytest.fixture(scope="module")
@@ -20,24 +19,8 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         yield made
 
 
-def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(shop: Shop) -> None:
-    with shop.moving() as (owner, _):
-        owner.cut_power()
-
-    owner.boot()
-    shared_disk.log_in(owner, shop.storage)
-    refused = 0
-    for _ in range(TRIES):
-        code, said = owner.does(f"dd if=/dev/zero of={shared_disk.DISK} bs=4k count=1 oflag=direct")
-        refused += code != 0 and "error writing" in said
-    assert refused == TRIES
-    shop.cluster.start(owner)
-    status = shop.cluster.until(all_well, "well on both hosts")
-    assert sorted(one.pulse.role for one in status.volumes) == ["off", "primary"]
-    assert "only this node may write" in shop.cluster.holdfast("volume status orders")[1]
-
-
 def test_an_owner_that_alone_loses_the_disk_hands_over(shop: Shop) -> None:
+    shop.shows("only this node may write")
     with shop.moving() as (owner, _):
         shared_disk.patience(owner, 5)
         owner.unplug(*shared_disk.NETWORKS)

@@ -9,7 +9,7 @@ from tests.hosts.host import machines, need
 from tests.hosts.machine import WholeMachine
 from tests.support.documents import ROOT
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800), pytest.mark.part(1)]
 PYTEST = (
     f"cd {ROOT}; {sys.executable} -m pytest -q -p no:cacheprovider --tb=short --durations=4 "
     "tests/support/guest/rehearsed_units.py"

@@ -6,7 +6,7 @@ from tests.hosts.network import SAN
 from tests.system.storage import storages
 from tests.system.storage.shop import opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(2)]
 
 
 def test_an_import_over_a_slow_link_is_no_fault(tmp_path):

@@ -8,8 +8,8 @@ from tests.hosts.network import LAN, OTHER_SAN, SAN
 from tests.system.storage import storages, stray
 from tests.system.storage.shop import MOVED_WITHIN, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 ROUNDS = range(int(os.environ.get("LAB_ROUNDS", "1")))
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900 * len(ROUNDS)), pytest.mark.draw(2)]
 DRIVERS = {
     "replicated": storages.REPLICATED,
     "fuse": storages.REPLICATED_BY_FUSE,
@@ -41,23 +41,23 @@ def has_taken_over(shop, owner):
         owner.run(CHECK)
 
 
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_loses_power(shop, round):
-    with shop.moving() as (old, new):
-        old.cut_power()
-    shop.reboot(old)
-    with stray.refused(old, shop.kind.stray, shop.tally):
-        has_taken_over(shop, new)
+def test_the_owner_loses_power(shop):
+    for _ in ROUNDS:
+        with shop.moving() as (old, new):
+            old.cut_power()
+        shop.reboot(old)
+        with stray.refused(old, shop.kind.stray, shop.tally):
+            has_taken_over(shop, new)
 
 
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_is_cut_off(shop, round):
-    with shop.moving() as (old, new):
-        old.unplug(LAN, SAN, OTHER_SAN)
-    last = shop.ear.last(old.name)
-    with stray.refused(old, shop.kind.stray, shop.tally):
-        old.plug_in(LAN, SAN, OTHER_SAN)
-        shop.kind.mend(old)
-        has_taken_over(shop, new)
-    assert shop.ear.last(old.name) == last, "two writers"
-    old.run("while grep -q /srv/orders /proc/mounts; do sleep 1; done", within=MOVED_WITHIN)
+def test_the_owner_is_cut_off(shop):
+    for _ in ROUNDS:
+        with shop.moving() as (old, new):
+            old.unplug(LAN, SAN, OTHER_SAN)
+        last = shop.ear.last(old.name)
+        with stray.refused(old, shop.kind.stray, shop.tally):
+            old.plug_in(LAN, SAN, OTHER_SAN)
+            shop.kind.mend(old)
+            has_taken_over(shop, new)
+        assert shop.ear.last(old.name) == last, "two writers"
+        old.run("while grep -q /srv/orders /proc/mounts; do sleep 1; done", within=MOVED_WITHIN)

@@ -1,11 +1,11 @@
-"""Fencing is required and there is no power switch: the kernel's watchdog ends the old owner."""
+"""Fencing is required and there is no power switch: the hosts need the kernel's watchdog."""
 
 import pytest
 
 from tests.system.storage import storages
 from tests.system.storage.shop import CLUSTER, opened
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(2)]
 # The first watchdog of such a kernel is its host's own, which is not there.
 WATCHDOGS = """
 [nodes.alpha.watchdog]
@@ -17,17 +17,7 @@ device = "/dev/watchdog1"
 
 def reach(host, storage):
     storages.ISCSI.reach(host, storage)
-    host.run("modprobe softdog nowayout=0 soft_panic=1")
-
-
-def test_a_shared_disk_is_taken_from_a_host_whose_recovery_hangs(tmp_path):
-    text = CLUSTER.replace("lease-only", "required") + WATCHDOGS
-    with opened(tmp_path, storages.ISCSI._replace(reach=reach), cluster_file=text) as shop:
-        with shop.moving() as (owner, other):
-            owner.run("pkill -STOP -f 'holdfast[.]recovery'")
-            owner.panics()
-            assert other.name not in {one.host for one in shop.ear.told}, "it began too early"
-        shop.shows('"proof":"watchdog', "events --json --since all")
+    host.run("modprobe softdog nowayout=0")
 
 
 def test_a_blacklisted_driver_is_loaded_again_after_a_reboot(tmp_path):

@@ -6,10 +6,11 @@ from tests.hosts.host import need
 from tests.system.storage.examples.scenario import serving
 from tests.system.storage.examples.software import Container, Nfs, Nginx, Postgres, Redis
 
-pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900), pytest.mark.part(3)]
 PROFILE = "tolerant"  # three kernels may share two processors
 
 
+@pytest.mark.draw(2)
 @pytest.mark.parametrize("software", [Nginx, Postgres, Redis, Container])
 def test_the_service_outlives_its_host(software, tmp_path, record_property):
     need(*software.tools)
