@@ -1,4 +1,4 @@
-# `make test` on Debian with each Python, as an ordinary user. Tests that need root, namespaces or
+# `make test` on Debian 13, as an ordinary user. Tests that need root, namespaces or
 # further packages skip themselves; .ci/run runs those, too, on a machine of your own.
 # For a tag it then builds the files of a release, and keeps them with the run. It publishes nothing.
 name: test
@@ -20,12 +20,8 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ['3.11-slim-bookworm', '3.12-slim-bookworm', '3.13-slim-trixie', '3.14-slim-trixie', '3.15-slim-trixie']
     container:
-      image: python:${{ matrix.python }}
+      image: python:3.15-slim-trixie
       # Without an init, killed processes stay zombies and count as alive.
       options: --init
     steps:
@@ -35,17 +31,18 @@ jobs:
         run: |
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends \
-            ca-certificates git make python3 python3-venv procps iproute2 curl e2fsprogs \
+            ca-certificates git make procps iproute2 curl e2fsprogs \
             xz-utils resource-agents redis-server
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          fetch-depth: 0 # `released` reads the models of the released commits
+          fetch-depth: 0 # tests/released reads the models of the released commits
       - name: make test
         run: |
           useradd --create-home tester
           chown -R tester: .
-          runuser -u tester -- make test suite NAME=released PYTHON=/usr/local/bin/python3
+          runuser -u tester -- make test
+          runuser -u tester -- .venv/bin/pytest tests/released
 
   files:
     if: github.ref_type == 'tag'

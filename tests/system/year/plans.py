@@ -1,4 +1,4 @@
-"""The sequences that are run: a seed's year, the short one for CI, and one that is typed. Pure."""
+"""The sequences that are run: a seed's year, and one that is typed. Pure."""
 
 import itertools
 import json
@@ -9,10 +9,6 @@ from tests.system.year.model import Model
 from tests.system.year.steps import TABLE
 
 FIRST_DAYS = [("deploy", {}), ("protect", {"group": "nginx"}), ("add_database", {})]
-PART = (
-    "move_database; add_folder; reboot place=alpha slow=false; reboot place=beta slow=false; "
-    "room_off order=beta,witness,alpha apart=0 slow=nobody; health; page; try_channel"
-)
 
 
 def year(seed: int, count: int) -> list[Step]:

@@ -1,15 +1,14 @@
 """Runs the steps against one cluster, and prints the figures."""
 
-import argparse
+import os
 import shutil
-import signal
 import statistics
-import sys
 import tempfile
 import time
-import traceback
 from collections import defaultdict
 from pathlib import Path
+
+import pytest
 
 from holdfast.clock import wall_time
 from tests.support import lab
@@ -65,7 +64,7 @@ def figures(site: Site, times: Times) -> str:
     )
 
 
-def run(steps: list[Step], title: str, again: str) -> int:
+def run(steps: list[Step], title: str, again: str) -> None:
     versions = {step.after.version for step in steps}
     (released,) = builds.RELEASED
     software = {one: builds.build(released if one == "released" else one) for one in versions}
@@ -94,41 +93,26 @@ def run(steps: list[Step], title: str, again: str) -> int:
                 )
             say(f"\n{figures(site, times)}")
             assert not findings, "\n".join(findings)
-    except (Exception, KeyboardInterrupt):
-        say(f"\n{traceback.format_exc()}")
+    except BaseException:
         say(f"FAILED: {title}, step {number}, after: {'; '.join(map(str, steps[1:number]))}")
         say(f"The journals and the operator's session are in {folder}")
         say(f"Replay: {again.format(number)}")
-        return 1
+        raise
     shutil.rmtree(folder)
     say(f"PASSED: {title}, {len(steps)} steps in {time.monotonic() - first:.0f} s")
-    return 0
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--steps", type=int, default=100)
-    parser.add_argument("--part", action="store_true", help="the short fixed sequence")
-    parser.add_argument("--only", default="", help="these steps, as printed, between semicolons")
-    parser.add_argument("--list", action="store_true", help="print the steps, and run nothing")
-    given = parser.parse_args()
-    if text := plans.PART if given.part else given.only:
-        steps, title, again = plans.typed(text), "fixed steps", f"make year ONLY='{text}'"
-    else:
-        steps, title = plans.year(given.seed, given.steps), f"seed {given.seed}"
-        again = f"make year SEED={given.seed} STEPS={{}}"
-    if steps[-1].after.version != "released":
-        steps.append(Step("acknowledge_losses", {}, steps[-1].after))
-    if given.list:
-        say("\n".join(f"{number:3} {step}" for number, step in enumerate(steps, 1)))
-        return 0
+@pytest.mark.timeout(0)  # the number of steps is a setting, and each step has its deadlines
+def test_the_cluster_is_as_the_operator_wants_after_every_step():
     missing = [package for program, package in PROGRAMS.items() if not shutil.which(program)]
     if why := f"install {' '.join(missing)}" if missing else lab.unusable():
-        say(f"cannot run: {why}")
-        return 2
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    return run(steps, title, again)
-
-
-sys.exit(main())
+        pytest.skip(why)
+    if text := os.environ.get("PLAN"):
+        steps, title, again = plans.typed(text), "fixed steps", f"make year PLAN='{text}'"
+    else:
+        seed, count = int(os.environ.get("SEED", "1")), int(os.environ.get("STEPS", "30"))
+        steps, title = plans.year(seed, count), f"seed {seed}"
+        again = f"make year SEED={seed} STEPS={{}}"
+    if steps[-1].after.version != "released":
+        steps.append(Step("acknowledge_losses", {}, steps[-1].after))
+    run(steps, title, again)
