@@ -257,10 +257,17 @@ def main() -> None:
     guard_standard_streams()
     # A refused login must be seen even if the next server lets the command succeed.
     logging.getLogger("holdfast.bus.login").addHandler(logging.StreamHandler())
+    # So must the reason why a user's own kind is missing.
+    logging.getLogger("holdfast.kinds.registry").addHandler(logging.StreamHandler())
     app = build(sys.argv[1:])
     app.error_console = Console(stderr=True)
     if sys.argv[1:] in ([], ["-h"], ["--help"]):
         from holdfast.console.help import ByTask
 
         app.help_formatter = ByTask()
+    if sorted(sys.argv[1:]) == ["--verbose", "--version"]:
+        from holdfast.console.versions import describe_versions
+
+        sys.stdout.write(describe_versions())
+        return
     sys.exit(process.run(app, sys.argv[1:]))

@@ -1,16 +1,21 @@
-"""Finds and loads the kinds: the folders beside this file, and installed packages.
+"""Finds and loads the kinds: the folders beside this file, and packages of users.
 
 A package of somebody else's adds a kind by an entry point of the group `holdfast.kinds`; its value
-is a package that is laid out as the folders here are.
+is a package that is laid out as the folders here are. It lies in OWN_KINDS, or is installed beside
+Holdfast.
 """
 
 import asyncio
+import functools
 import importlib
 import importlib.util
 import logging
+import os
 import pkgutil
+import sys
 from collections.abc import Iterator
 from importlib.metadata import entry_points
+from pathlib import Path
 from typing import Any
 
 from holdfast import kinds
@@ -31,10 +36,11 @@ from holdfast.kinds.base import (
     Watcher,
 )
 from holdfast.kinds.section import ResourceSection
+from holdfast.local.paths import OWN_KINDS
 
 GROUP = "holdfast.kinds"
 _BY_COMMANDS = "holdfast.kinds.command.kind"
-_log = logging.getLogger("holdfast.kinds")
+_log = logging.getLogger("holdfast.kinds.registry")
 
 
 def explain_absent(error: ImportError) -> str:
@@ -81,12 +87,39 @@ class AbsentWatcher:
 
 def packages() -> dict[str, str]:
     """Every kind by its name in the cluster file, and the package that it is."""
+    _add_folder(OWN_KINDS)
     own = {
         found.name: f"{kinds.__name__}.{found.name}"
         for found in pkgutil.iter_modules(kinds.__path__)
         if found.ispkg
     }
     return {**{point.name: point.value for point in entry_points(group=GROUP)}, **own}
+
+
+def find_unprotected(folder: Path) -> Path | None:
+    """Return a file or folder there that someone other than root and this user can change."""
+    for path in (folder, *folder.rglob("*")):
+        status = path.stat()
+        if status.st_uid not in (0, os.geteuid()) or status.st_mode & 0o022:
+            return path
+    return None
+
+
+@functools.cache
+def _add_folder(folder: str) -> None:
+    """Make a folder's packages importable, after all others. Services run their code as root."""
+    try:
+        unprotected = find_unprotected(Path(folder))
+    except OSError as error:
+        if os.path.exists(folder):
+            _log.error("the kinds in %s are ignored: %s", folder, error)
+        return
+    if unprotected:
+        remedy = f"chown -R root: {folder} && chmod -R go-w,a+rX {folder}"
+        problem = "the kinds in %s are ignored, because others can change %s: run `%s`"
+        _log.error(problem, folder, unprotected, remedy)
+    else:
+        sys.path.append(folder)
 
 
 def sections() -> tuple[type[ResourceSection], ...]:

@@ -3,3 +3,5 @@
 COPIES = "/var/lib/holdfast-volumes"
 """The usual folder for copies. Any other must exist: it may be on a disk that is not mounted."""
 MOUNTS = "/var/lib/holdfast-mounts"
+OWN_KINDS = "/opt/holdfast-kinds"
+"""Users' own kinds. No installation or upgrade changes this folder."""

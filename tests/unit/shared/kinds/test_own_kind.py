@@ -1,8 +1,7 @@
 """The kind that the page on resources shows does what it says."""
 
 import asyncio
-import re
-from importlib.metadata import EntryPoint
+import sys
 from pathlib import Path
 
 import pytest
@@ -10,25 +9,40 @@ import pytest
 from holdfast.events.fields import Health
 from holdfast.kinds import registry
 from holdfast.kinds.base import Host, ResourceState, RunAction
-from tests.support.documents import DOCS, blocks
+from tests.support.own_kind import write_example
 from tests.support.waiting import until
 
 KNOWN = ResourceState(state="running", instance="epoch:1.1", starts=1)
 
 
-async def test_the_example_is_found_started_watched_and_stopped(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for block in blocks(DOCS / "own-kind.md", "python"):
-        named = re.match(r"# (flag_kind/\w+\.py)", block)
-        assert named
-        (tmp_path / named[1]).parent.mkdir(exist_ok=True)
-        (tmp_path / named[1]).write_text(block)
-    (tmp_path / "flag_kind/__init__.py").touch()
-    monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setattr(
-        registry, "entry_points", lambda group: [EntryPoint("flag", "flag_kind", group)]
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the folder for own kinds, with the example as pip installs it."""
+    folder = tmp_path / "kinds"
+    write_example(folder)
+    (folder / "flag_kind-1.dist-info").mkdir()
+    (folder / "flag_kind-1.dist-info/METADATA").write_text("Name: flag-kind\nVersion: 1\n")
+    (folder / "flag_kind-1.dist-info/entry_points.txt").write_text(
+        "[holdfast.kinds]\nflag = flag_kind\n"
     )
+    for path in (folder, *folder.rglob("*")):
+        path.chmod(0o755)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.setattr(registry, "OWN_KINDS", str(folder))
+    return folder
+
+
+@pytest.mark.parametrize("name", ["", "flag_kind/kind.py"])
+def test_a_folder_that_others_can_change_is_ignored(folder: Path, name: str, caplog) -> None:
+    (folder / name).chmod(0o775)
+    assert "flag" not in registry.packages()
+    assert str(folder) not in sys.path
+    assert folder / name in caplog.records[0].args
+
+
+async def test_the_example_is_found_started_watched_and_stopped(
+    folder: Path, tmp_path: Path
+) -> None:
     section = next(one for one in registry.sections() if one.__struct_config__.tag == "flag")
     assert "path" in registry.meanings()["FlagResource"]
     flag = tmp_path / "flag"

@@ -16,7 +16,10 @@ x-holdfast: &holdfast
     HOLDFAST_PLACE: "${PLACE}"
     HOLDFAST_STATE: /var/lib/holdfast
     HOLDFAST_SECRETS: /etc/holdfast/secrets
-  volumes: ["config:/etc/holdfast:ro", "state:/var/lib/holdfast"]
+  volumes:
+    - config:/etc/holdfast:ro
+    - state:/var/lib/holdfast
+    - &kinds /opt/holdfast-kinds:/opt/holdfast-kinds:ro
   depends_on: &after-setup
     setup: {condition: service_completed_successfully}
   logging:
@@ -71,6 +74,7 @@ services:
       - .:/bundle:ro
       - config:/etc/holdfast
       - bus:/var/lib/nats
+      - *kinds
       - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
 
   # `docker compose run --rm console status`, on a place that has the operator's key.
@@ -94,4 +98,4 @@ services:
     <<: *holdfast
     command: ["holdfast.failover_decider"]
     volumes: # the bus's store, to set it aside if it is damaged
-      ["config:/etc/holdfast:ro", "state:/var/lib/holdfast", "bus:/var/lib/nats"]
+      ["config:/etc/holdfast:ro", "state:/var/lib/holdfast", "bus:/var/lib/nats", *kinds]

@@ -19,6 +19,7 @@
       workloads: {condition: service_started}
     volumes:
       - config:/etc/holdfast:ro
+      - *kinds
       - state:/var/lib/holdfast
       - workloads:/run/workloads:ro
       - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
@@ -39,6 +40,7 @@
       storage: {condition: service_started}
     volumes:
       - config:/etc/holdfast:ro
+      - *kinds
       - state:/var/lib/holdfast
       - workloads:/run/workloads:ro
       - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
