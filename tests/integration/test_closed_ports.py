@@ -8,6 +8,7 @@ import select
 import shutil
 import socket
 import subprocess
+import sys
 from dataclasses import dataclass
 
 import pytest
@@ -58,14 +59,17 @@ done
 echo ready; exec cat"""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Entered(Remote):
     """Runs in the machine's namespaces what ssh would run on the machine."""
 
     prefix: tuple[str, ...] = ()
 
-    def _command(self, command):
-        return (*self.prefix, "sh", "-c", command)
+    async def python(self):
+        return sys.executable
+
+    def _command(self, *words):
+        return (*self.prefix, *words)
 
 
 class Machines:

@@ -3,8 +3,6 @@
 A small file is two: the one that counts, and one beside it, `.new`, over which the next state is
 written before they change places. Neither ever gives its blocks back. A file that grows has blocks
 beyond its end. File systems that write nothing in place, as btrfs and zfs, keep no such promise.
-
-The installer sends this file and `files.py` over ssh, so both use the standard library only.
 """
 
 import contextlib
@@ -15,12 +13,13 @@ import sys
 from pathlib import Path
 
 from holdfast.local.files import PRIVATE, replace_atomically, sync_folder
+from holdfast.local.paths import STATE, STORE
 
 LEAST = 16 * 1024
 RESERVE_PERCENT = 5
 MIN_RESERVE = 32 * 2**20
 MAX_RESERVE = 2**30
-STATE_FOLDERS = ("/var/lib/holdfast", "/var/lib/holdfast-bus")
+STATE_FOLDERS = (STATE, STORE)
 """Of an installed place, unless HOLDFAST_STATE names another."""
 _EXCHANGE = 2
 _KEEP_SIZE = 1

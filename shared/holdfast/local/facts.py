@@ -1,8 +1,6 @@
 """Gathers facts about this machine for `holdfast doctor`, and judges none of them.
 
-This file runs as a program: deciders start it, and `--host` sends it over ssh to machines without
-Holdfast. So it uses the standard library only. Each line of standard input is a step and its plan
-in JSON, and gets one line in reply. Nothing on the machine is changed.
+`gatherer.py` runs this in a process of its own. Nothing on the machine is changed.
 """
 
 import contextlib
@@ -17,7 +15,6 @@ import os
 import platform
 import re
 import shutil
-import signal
 import socket
 import statistics
 import struct
@@ -28,18 +25,19 @@ import termios
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-GATHER_WITHIN, CONNECT_WITHIN, LIFETIME = 15.0, 5.0, 180
+from holdfast.local.paths import STATE, STORE
+
+GATHER_WITHIN, CONNECT_WITHIN = 15.0, 5.0
 """Seconds. A decider may reply to a request for 30 s."""
 SYNCS, SYNC_FOR = 9, 4.0
 TOO_SLOW_SYNC = 1.0
 """Seconds. A takeover waits for several syncs in a row, and a write of the store for 3 s."""
 FASTER_DISK = "move it to a faster local disk, or take other load off this one"
-STATE, STORE = "/var/lib/holdfast", "/var/lib/holdfast-bus"
 KEYS_TAG = "keys:"
 """A nats-server has this tag, followed by the revision of the list of keys that it has loaded."""
 _TAIL_BYTES, _LARGEST_SEGMENT = 4 << 20, 16_000
@@ -120,12 +118,9 @@ class System:
     kernel: str = ""
     installed: str = ""
     systemd: bool = False
-    venv: bool = False
     leftovers: bool = False
     absent: list[str] = field(default_factory=list)
     """The programs and files of the plan that are not here."""
-    former_python: str | None = None
-    """The Python of the installed services, if the distribution has gone on to a newer one."""
     lvm_devices_section: str | None = None
 
 
@@ -186,25 +181,13 @@ def system(plan: Plan, root: Path) -> System:
         kernel=platform.release(),
         installed=installed,
         systemd=os.path.isdir(root / "run/systemd/system"),
-        venv=importlib.util.find_spec("ensurepip") is not None,
         leftovers=os.path.exists(root / STATE[1:] / "failover_decider"),
         absent=[
             *(one for one in plan.programs if not shutil.which(one, path=path)),
             *(one for one in plan.files if not os.access(one, os.R_OK)),
         ],
-        former_python=_former_python(root) if installed == "systemd" else "",
         lvm_devices_section=_output(str(root / "sbin/lvmconfig"), "--type=full", "devices")[:8000],
     )
-
-
-def _former_python(root: Path) -> str:
-    unit = _read(root / "usr/local/lib/systemd/system/holdfast@.service.d/release.conf")
-    environment = re.search(r"^ExecStart=/(\S+)/bin/python ", unit, re.MULTILINE)
-    if environment is None:
-        return ""
-    paths = (root / environment[1] / "bin/python", root / "usr/bin/python3")
-    ours, usual = (re.search(r"/usr/bin/python3\.(\d+)$", os.path.realpath(one)) for one in paths)
-    return f"3.{ours[1]}" if ours and usual and int(ours[1]) < int(usual[1]) else ""
 
 
 def loaded_keys(monitor: str) -> int | None:
@@ -420,23 +403,3 @@ def _output(*argv: str) -> str:
     except (OSError, subprocess.TimeoutExpired):
         return ""
     return done.stdout.decode(errors="replace")
-
-
-def _serve() -> None:
-    signal.alarm(LIFETIME)
-    with contextlib.ExitStack() as held:
-        while line := sys.stdin.readline():
-            step, given = json.loads(line)
-            ports = {key: [Endpoint(**one) for one in given[key]] for key in ("listen", "connect")}
-            plan = Plan(**given | ports)
-            result: object = time.time()
-            if step == "listen":
-                result = [asdict(one) for one in listen(plan, held)]
-            elif step == "gather":
-                result = asdict(gather(plan))
-            sys.stdout.write(f"\n{json.dumps({'result': result})}\n")
-            sys.stdout.flush()
-
-
-if __name__ == "__main__":
-    _serve()

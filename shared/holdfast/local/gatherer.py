@@ -1,110 +1,67 @@
-"""Runs `holdfast.local.facts` as a process, here or over ssh, so no probe delays the caller."""
+"""The program that examines a machine: its facts, its clock and its firewall. It changes nothing.
 
-import asyncio
+It is a process of its own, here or over ssh, so that no probe delays the caller.
+"""
+
 import contextlib
+import functools
+import signal
 import sys
-from asyncio.subprocess import PIPE, Process
-from collections.abc import AsyncIterator, Sequence
-from typing import TypeVar
-
-import msgspec
+import time
 
 from holdfast.errors import HoldfastError
-from holdfast.local import facts
+from holdfast.local import facts, knocks, step_runner
 from holdfast.local.environment import clean_environment
 from holdfast.local.facts import Endpoint, Facts, Plan
+from holdfast.local.knocks import Attempt
 
-T = TypeVar("T")
-STEP_WITHIN = facts.GATHER_WITHIN + 10.0
-END_WITHIN = 2.0
-_LONGEST_LINE = 1 << 20
-
-
-class NotGathered(HoldfastError):
-    """The process did not start, ended, or did not reply in time."""
+PROGRAM = "holdfast.local.gatherer"
+STEP_WITHIN, LIFETIME = facts.GATHER_WITHIN + 10.0, 180
+_sockets = contextlib.ExitStack()
 
 
-class _Reply(msgspec.Struct):
-    result: msgspec.Raw = msgspec.Raw(b"null")
-    failed: tuple[str, str] | None = None
-    """Problem and cure, from the program that chooses a Python at the other end of ssh."""
+def clock() -> float:
+    """Return the machine's wall time."""
+    return time.time()
 
 
-class Gatherer:
-    """One process for one place. Every method raises NotGathered."""
-
-    def __init__(self, process: Process, place: str, cure: str) -> None:
-        self.process, self._place, self._cure = process, place, cure
-
-    async def clock(self, within: float = STEP_WITHIN) -> float:
-        """The machine's wall time."""
-        return await self.ask("clock", Plan(), float, within)
-
-    async def listen(self, plan: Plan) -> list[Endpoint]:
-        """Hold the plan's ports open until the end, unless a place is installed there."""
-        return await self.ask("listen", plan, list[Endpoint], STEP_WITHIN)
-
-    async def gather(self, plan: Plan) -> Facts:
-        """Everything else."""
-        return await self.ask("gather", plan, Facts, STEP_WITHIN)
-
-    async def ask(self, step: str, plan: object, kind: type[T], within: float) -> T:
-        """Take a step. This also serves `holdfast.local.knocks`, which has the same protocol."""
-        assert self.process.stdin
-        assert self.process.stdout
-        assert self.process.stderr
-        try:
-            async with asyncio.timeout(within):
-                if not self.process.stdin.is_closing():
-                    self.process.stdin.write(msgspec.json.encode([step, plan]) + b"\n")
-                # A login shell may print lines of its own.
-                while line := await self.process.stdout.readline():
-                    if line.startswith((b'{"result"', b'{"failed"')):
-                        return self._decoded(line, kind)
-                said = (await self.process.stderr.read(_LONGEST_LINE)).decode(errors="replace")
-        except TimeoutError:
-            said = f"none within {within:.0f} s"
-        except (ValueError, msgspec.DecodeError) as error:
-            said = str(error)
-        raise NotGathered(f"no answer: {said.strip()[-500:]}", place=self._place, cure=self._cure)
-
-    def _decoded(self, line: bytes, kind: type[T]) -> T:
-        reply = msgspec.json.decode(line, type=_Reply)
-        if reply.failed:
-            raise NotGathered(reply.failed[0], place=self._place, cure=reply.failed[1])
-        return msgspec.json.decode(reply.result, type=kind)
+def listen(plan: Plan) -> list[Endpoint]:
+    """Hold the plan's ports open until the process ends, unless a place is installed here."""
+    return facts.listen(plan, _sockets)
 
 
-@contextlib.asynccontextmanager
-async def started(
-    place: str, cure: str, ssh: Sequence[str] = (), source: bytes = b""
-) -> AsyncIterator[Gatherer]:
-    """On this machine, or by the command `ssh`, which runs the `source` that it reads first."""
-    try:
-        process = await asyncio.create_subprocess_exec(
-            *(ssh or (sys.executable, "-I", facts.__file__)),
-            stdin=PIPE,
-            stdout=PIPE,
-            stderr=PIPE,
-            limit=_LONGEST_LINE,
-            env=None if ssh else clean_environment(),
-        )
-    except OSError as error:
-        raise NotGathered(f"no answer: {error}", place=place, cure=cure) from error
-    assert process.stdin
-    try:
-        process.stdin.write(source)
-        yield Gatherer(process, place, cure)
-    finally:
-        process.stdin.close()
-        if not await _ends(process):
-            with contextlib.suppress(ProcessLookupError):
-                process.kill()
-            await _ends(process)
+def gather(plan: Plan) -> Facts:
+    """Return the facts that the plan asks for."""
+    return facts.gather(plan)
 
 
-async def _ends(process: Process) -> bool:
-    """A process that waits for a dead disk outlives even SIGKILL."""
-    with contextlib.suppress(TimeoutError):
-        await asyncio.wait_for(process.wait(), END_WITHIN)
-    return process.returncode is not None
+def watch(attempts: list[Attempt]) -> list[Attempt]:
+    """Begin to watch for knocks, and return the attempts with the marks to knock with."""
+    _watcher()
+    return knocks.marked(attempts)
+
+
+def arrivals(attempts: list[Attempt]) -> list[Attempt]:
+    """Return the attempts, each with whether it has arrived since `watch`."""
+    return _watcher().arrivals(attempts)
+
+
+@functools.cache
+def _watcher() -> knocks.Watch:
+    return knocks.Watch(_sockets)
+
+
+def started(place: str) -> contextlib.AbstractAsyncContextManager[step_runner.Runner]:
+    """Start the program on this machine. Raises HoldfastError."""
+    return step_runner.started(
+        (sys.executable, "-P", "-m", PROGRAM),
+        place,
+        lambda reason: HoldfastError(f"no answer: {reason[-500:]}", place=place, cure=""),
+        clean_environment(),
+    )
+
+
+if __name__ == "__main__":
+    signal.alarm(LIFETIME)
+    with _sockets:
+        step_runner.serve([clock, listen, gather, watch, knocks.knock, arrivals])

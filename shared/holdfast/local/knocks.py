@@ -3,26 +3,20 @@
 One machine knocks: it sends the first packet of a connection, and never completes it. The other
 machine watches with a raw socket, which gets a packet only after the firewall has let it in. So no
 port is ever occupied, no server sees a client, and a firewall's reset is told from the kernel's.
-
-`deploy` runs this file as a program on machines without Holdfast, so it uses the standard library
-only. Each line of standard input is a step and its attempts in JSON, and gets one line in reply.
 """
 
 import array
 import contextlib
 import errno
-import json
 import random
 import selectors
-import signal
 import socket
 import struct
-import sys
 import time
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 
-KNOCK_WITHIN, LIFETIME = 3.5, 180
+KNOCK_WITHIN = 3.5
 """Seconds. The kernel sends a knock at least three times before it counts as lost."""
 OPEN, REFUSED, REJECTED, SILENT = "open", "refused", "rejected", "silent"
 MARKS = range(600, 1000)
@@ -176,18 +170,3 @@ def _marks_and_ports(raw: socket.socket) -> Iterator[tuple[int, int]]:
             return
         segment = packet[(packet[0] & 15) * 4 :] if raw.family == socket.AF_INET else packet
         yield int.from_bytes(segment[22:24]), int.from_bytes(segment[2:4])
-
-
-def _serve() -> None:
-    signal.alarm(LIFETIME)
-    with contextlib.ExitStack() as sockets:
-        steps = {"mark": marked, "knock": knock, "arrivals": Watch(sockets).arrivals}
-        while line := sys.stdin.readline():
-            step, given = json.loads(line)
-            result = steps[step]([Attempt(**fields) for fields in given])
-            sys.stdout.write(f"\n{json.dumps({'result': list(map(asdict, result))})}\n")
-            sys.stdout.flush()
-
-
-if __name__ == "__main__":
-    _serve()

@@ -160,6 +160,7 @@ def run_blocking(
     within: float,
     environment: Mapping[str, str] | None = None,
     *,
+    given: bytes = b"",
     merged: bool = True,
     **options: Any,
 ) -> Ended:
@@ -167,7 +168,7 @@ def run_blocking(
 
     The program stays in our process group, so whoever kills that group ends the program too.
     """
-    program = _start(command, environment, b"", merged, MOST_OUTPUT, options)
+    program = _start(command, environment, given, merged, MOST_OUTPUT, options)
     if isinstance(program, Ended):
         return program
     try:

@@ -189,12 +189,6 @@ def test_one_command_at_a_time_changes_a_cluster(init, tmp_path):
         pass
 
 
-@pytest.mark.parametrize("versions", [[], ["1"], ["1", "2"]])
-def test_a_package_is_one_whole_wheel(tmp_path, versions):
-    for one in versions:
-        (tmp_path / f"holdfast-{one}-py3-none-any.whl").write_text("cut off")
-    with pytest.raises(HoldfastError, match="is no package"):
-        read_package(tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -288,79 +282,12 @@ def test_a_group_that_was_down_may_be_started_anew(reported, found):
     assert disturbed(before, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == found
 
 
-@pytest.mark.parametrize(
-    ("default", "others", "chosen"),
-    [
-        ((3, 9), ["3.9", "3.11", "3.12"], "3.12"),
-        ((3, 11), ["3.13"], "default"),
-        ((3, 9), ["3.10"], None),
-    ],
-)
-async def test_a_step_runs_with_a_python_that_is_new_enough(
-    tmp_path, monkeypatch, default, others, chosen
-):
-    python = shlex.quote(sys.executable)
-    pretend = f"import sys; sys.version_info = {default}; del sys.argv[:3]; exec(sys.argv[0])"
-    programs = {
-        "ssh": 'for last; do :; done; exec /bin/sh -c "$last"',
-        "python3": f'CHOSEN=default exec {python} -c "{pretend}" "$@"',
-        **{f"python{one}": f'CHOSEN={one} exec {python} "$@"' for one in others},
-    }
-    for name, line in programs.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
-        (tmp_path / name).chmod(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path))
-    source = "import json, os; print(json.dumps({'result': os.environ['CHOSEN']}))"
-    monkeypatch.setattr(remote, "_SOURCE", source)
-    step = remote.Remote("alpha", "127.0.0.1", "root").run(installer.prune)
-    if chosen:
-        assert await step == chosen
-    else:
-        with pytest.raises(HoldfastError, match=r"no Python 3\.11"):
-            await step
 
 
-async def test_all_machines_without_python_are_named_with_the_install_command(
-    tmp_path, monkeypatch
-):
-    (tmp_path / "ssh").write_text('#!/bin/sh\nfor last; do :; done; exec /bin/sh -c "$last"\n')
-    (tmp_path / "ssh").chmod(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path))
-    machines = [remote.Remote(name, "127.0.0.1", "root") for name in ("alpha", "beta")]
-    with pytest.raises(remote.NoAnswer, match=r"(?s)alpha, beta: has no Python.*apt-get.*dnf"):
-        await side_by_side(one.run(installer.prune) for one in machines)
 
 
-async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch):
-    (tmp_path / "bin").mkdir()
-    programs = {
-        "ssh": 'for last; do :; done; exec /bin/sh -c "$last"',
-        "python3": f'exec {shlex.quote(sys.executable)} -S "$@"',  # -S: no installed packages
-        "holdfast": "echo --network",
-    }
-    for name, line in programs.items():
-        (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{line}\n")
-        (tmp_path / "bin" / name).chmod(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    run = remote.Remote("alpha", "127.0.0.1", "root").run
-    if os.geteuid() == 0:
-        assert await run(installer.extends_leases, str(tmp_path)) is True
-    with pytest.raises(HoldfastError, match="needs root" if os.geteuid() else "No such file"):
-        await run(installer.extends_leases, str(tmp_path / "missing"))
 
 
-def test_a_release_is_not_installed_into_the_reserve_of_the_disk(tmp_path, monkeypatch):
-    monkeypatch.setattr(releases, "RELEASES", tmp_path / "releases")
-    only_reserve_left(monkeypatch, tmp_path)
-    package = wheels.Package(release="new", wheel="", constraints="", folder="", wheels={})
-    with pytest.raises(Failed, match=r"needs 300 MiB .* reserve"):
-        releases.install(package, "new", host=True)
-    assert not list(releases.RELEASES.iterdir())
-    earlier = releases.RELEASES / "earlier"
-    (earlier / "bin").mkdir(parents=True)
-    (earlier / "bin/python").symlink_to(shutil.which("true"))
-    (earlier / "complete").touch()
-    releases.install(package, "earlier", host=True)  # going back needs no room
 
 
 @pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")

@@ -21,6 +21,7 @@ from holdfast.console.config.validation import judge
 from holdfast.console.doctor import checks, machine_checks
 from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Evidence, Examined, Running
+from holdfast.console.deploy.archives import Source
 from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
 from holdfast.keys.clocks import Clock
@@ -112,12 +113,6 @@ def test_the_way_of_each_mounted_volume_is_named():
     )
 
 
-@pytest.mark.parametrize("program", [facts, knocks])
-def test_the_gathering_imports_the_standard_library_only(program):
-    nodes = list(ast.walk(ast.parse(Path(program.__file__).read_text())))
-    names = [one.name for node in nodes if isinstance(node, ast.Import) for one in node.names]
-    names += [node.module for node in nodes if isinstance(node, ast.ImportFrom)]
-    assert {name.partition(".")[0] for name in names} <= sys.stdlib_module_names
 
 
 def test_the_probe_of_a_disk_leaves_nothing_and_creates_no_folder(tmp_path):
@@ -301,20 +296,6 @@ def test_clocks_are_blamed_only_beyond_the_error_of_the_reading(clocks, expected
     )
 
 
-@pytest.mark.parametrize(
-    ("usual", "expected"),
-    [("3.13", "warn"), ("3.11", "pass"), ("3.9", "pass")],
-    ids=["upgraded", "as installed", "RHEL 9"],
-)
-def test_a_place_on_the_former_python_of_its_system(tmp_path, usual, expected):
-    drop_in = "usr/local/lib/systemd/system/holdfast@.service.d/release.conf"
-    files = {"etc/holdfast/place.env": "HOLDFAST_STATE=/var/lib/holdfast\n", "opt/a/bin/pip": ""}
-    files[drop_in] = "[Service]\nExecStart=\nExecStart=/opt/a/bin/python -m holdfast.%i\n"
-    write(tmp_path, files | {"usr/bin/python3.11": ""})
-    (tmp_path / "opt/a/bin/python").symlink_to(tmp_path / "usr/bin/python3.11")
-    (tmp_path / "usr/bin/python3").symlink_to(f"python{usual}")
-    found = place(system=facts.system(Plan(), tmp_path))
-    has(lines("versions", examined={"alpha": found, "beta": found})[:1], expected)
 
 
 def test_versions_that_differ(tmp_path):
@@ -408,13 +389,13 @@ def test_text_of_a_machine_stays_text_within_the_width():
 
 
 def test_hosts_are_named_by_place_or_address():
-    found = remotes_of(["admin@alpha", "10.0.0.2"], cluster(), "root")
+    found = remotes_of(["admin@alpha", "10.0.0.2"], cluster(), "root", Source())
     assert [(one.place, one.address, one.user) for one in found.values()] == [
         ("alpha", "10.0.0.1", "admin"),
-        ("beta", "10.0.0.2", "root"),
+        ("beta", "10.0.0.2", "root", Source()),
     ]
-    assert list(remotes_of(["all"], cluster(), "root")) == ["alpha", "beta", "witness"]
-    assert list(remotes_of(["fd00::1"], None, "root")) == ["fd00::1"]
+    assert list(remotes_of(["all"], cluster(), "root", Source())) == ["alpha", "beta", "witness"]
+    assert list(remotes_of(["fd00::1"], None, "root", Source())) == ["fd00::1"]
 
 
 @pytest.mark.parametrize(
@@ -422,7 +403,7 @@ def test_hosts_are_named_by_place_or_address():
 )
 def test_a_host_that_cannot_be_meant_is_refused(host, file):
     with pytest.raises(HoldfastError, match="--host"):
-        remotes_of([host], file, "root")
+        remotes_of([host], file, "root", Source())
 
 
 async def test_a_report_never_replaces_a_file(tmp_path):

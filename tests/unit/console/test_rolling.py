@@ -37,7 +37,6 @@ def test_witnesses_come_first_and_busy_hosts_last_unless_a_vote_changes():
         (restart(watchdog=True), REPLY, "its watchdog"),
         (restart(), ARMED, "its watchdog"),
         (restart(services=["monitor", "storage_replication"]), ARMED, ""),
-        (restart(extends_leases=False), REPLY, "one of the versions"),
         (restart(services=["storage_replication"], keeps_children=False), REPLY, "a restart of"),
         (restart(services=["monitor"], keeps_children=False), REPLY, ""),
         (restart("beta", watchdog=True, keeps_children=False), REPLY, ""),

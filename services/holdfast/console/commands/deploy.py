@@ -20,8 +20,9 @@ from holdfast.console.deploy import (
     machine,
     ports,
 )
+from holdfast.console.deploy.archives import is_archive
 from holdfast.console.deploy.bundle import parsed, read
-from holdfast.console.deploy.drivers import Steps, or_own, side_by_side
+from holdfast.console.deploy.drivers import Steps, side_by_side
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
 from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.restarts import planned, restart_all
@@ -39,20 +40,20 @@ from holdfast.errors import HoldfastError
 async def deploy(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Install and start every place over ssh, and wait until the cluster is healthy.
 
-    In a running cluster, the command sets up places that are blank or have a new Python, and copies
-    renewed certificates to the others. It also applies changed settings from the folder's cluster
-    file. You can run it again at any time.
+    In a running cluster, the command sets up places that are blank, and copies renewed
+    certificates to the others. It also applies changed settings from the folder's cluster file.
+    You can run it again at any time.
 
     The command exits with 0 if all places are deployed, and 2 after a refusal or an error.
 
     Parameters
     ----------
     package
-        Holdfast's wheel, or a folder with all wheels, for places without a working Holdfast. The
-        default is the package that is installed here. Blank machines then get its dependencies too.
-        Without such a package, it is the wheels that were named last, if they are unchanged.
+        Holdfast's archive, or a folder with one for each processor. The default is
+        $HOLDFAST_ARCHIVE, or the package that is installed here, with which blank machines also
+        get its dependencies. Otherwise it is the archive that was named last, if it is unchanged.
     """
-    async with operation(options, "deploy", or_own(package)) as rollout:
+    async with operation(options, "deploy", package) as rollout:
         await preview(rollout)
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters
@@ -76,26 +77,33 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
 
 
 @framed
-async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -> int:
+async def upgrade(package: Path | None = None, /, *, to: str = "", options: Options = USUAL) -> int:
     """Install a newer or older version on every place, one place at a time.
 
     Groups keep running. The command stops at the first problem. Run it again to resume, or run it
-    with the earlier package to go back.
+    with --to to go back.
 
     The command exits with 0 if every place has the version, and 2 after a refusal or an error.
 
     Parameters
     ----------
     package
-        Holdfast's wheel, or a folder with all wheels. The default is the package that is installed
-        here. For places in containers, name an image.
+        Holdfast's archive, or a folder with one for each processor. The default is
+        $HOLDFAST_ARCHIVE, or the package that is installed here. For places in containers, name an
+        image.
+    to
+        Go to this version, which every machine must have kept from before an upgrade. For places
+        in containers, it is the version of the named image, which a light witness gets too.
     """
-    async with operation(options, "upgrade", package) as rollout:
-        if package is None and rollout.home.settings().image:
+    async with operation(options, "upgrade", package, to) as rollout:
+        if not rollout.home.settings().image:
+            if package and to:
+                raise HoldfastError("contradicts --to", place=str(package), cure="give one only")
+        elif package is None or is_archive(package):
             problem, cure = "the places run in containers", "name the new image"
             raise HoldfastError(problem, place=str(rollout.home.path), cure=cure)
         rollout.text = await rollout.in_use()
-        version = package or "the package of this command"
+        version = package or to or "the package of this command"
         await preview(rollout, f"Each place that has another version gets {version}.")
         await rollout.survey()
         _require_one_file(rollout)
@@ -202,7 +210,7 @@ def join(bundle: Path, /) -> int:
     """Install a place's bundle on this machine, and start its services now and at every boot.
 
     Run the command as root. It restarts no running service, but a running place takes the bundle's
-    keys. Under systemd, the services run from the Python environment of this command.
+    keys. Under systemd, the services run from the release of this command.
 
     For a witness that is a user's service, run it as that user. It then also upgrades the witness.
 
@@ -240,8 +248,7 @@ def join(bundle: Path, /) -> int:
             changed = bool(services) or key_steps.has_newer_list(files)
             steps.install_keys(files)
     except machine.Failed as error:
-        problem, cure = error.args
-        raise HoldfastError(problem, place=str(bundle), cure=cure) from error
+        raise error.at(str(bundle)) from error
     done = "has the new keys; its cluster file and version stay" if differs else "runs"
     report(f"This place {done}. Delete the bundle here: it holds keys.")
     return exit_code(0, changed=changed)

@@ -146,7 +146,7 @@ async def admit(
     place
         The host or witness, repaired or on a new machine.
     package
-        The wheel, or folder of wheels, of the cluster's version, if the machine lacks that version.
+        The archive of the cluster's version, if the machine lacks that version.
     """
     with opened(which) as folder:
         return await revocation.admit(folder, place, package)

@@ -10,7 +10,6 @@ from pathlib import Path
 from holdfast.client.terminal import report
 from holdfast.console.deploy import cluster_file
 from holdfast.console.deploy.bundle import parsed
-from holdfast.console.deploy.drivers import or_own
 from holdfast.console.deploy.flags import NO_FENCING, NOT_LIGHT, Fencing, Light
 from holdfast.console.deploy.operation import operation, preview
 from holdfast.console.deploy.running import USUAL, Options
@@ -56,14 +55,13 @@ async def add_node(
     node
         The new host, such as gamma=10.0.0.4.
     package
-        The wheel, or folder of wheels, of the cluster's version. You do not need this with
-        containers, or with the deb or rpm package.
+        The archive of the cluster's version. You do not need this with the deb or rpm package.
     distant
         The host is at a second site. Its copies are asynchronous, and it never takes over
         automatically.
     """
     name, address = cluster_file.pair(node, "NODE")
-    async with operation(options, f"node add {name}", or_own(package)) as rollout:
+    async with operation(options, f"node add {name}", package) as rollout:
         in_use = await rollout.in_use()
         rollout.text = cluster_file.with_node(in_use, name, address, fencing, distant=distant)
         await add_place(rollout, in_use, name)
@@ -89,11 +87,10 @@ async def add_witness(
     witness
         The new witness, such as arbiter=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. You do not need this with
-        containers, or with the deb or rpm package.
+        The archive of the cluster's version. You do not need this with the deb or rpm package.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "arbiter=10.0.0.9")
-    async with operation(options, f"witness add {name}", or_own(package)) as rollout:
+    async with operation(options, f"witness add {name}", package) as rollout:
         in_use = await rollout.in_use()
         known = parsed(in_use).witnesses.get(name)
         rollout.text = cluster_file.with_witness_at(in_use, name, address, light)
@@ -177,13 +174,12 @@ async def replace_witness(
     witness
         The witness's name and the new machine's address, such as witness=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. You do not need this with
-        containers, or with the deb or rpm package.
+        The archive of the cluster's version. You do not need this with the deb or rpm package.
     gone
         Do not contact the old machine, because it is permanently off.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "witness=10.0.0.9")
-    async with operation(options, f"witness replace {name}", or_own(package)) as rollout:
+    async with operation(options, f"witness replace {name}", package) as rollout:
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
         if name not in parsed(in_use).witnesses:
             cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"

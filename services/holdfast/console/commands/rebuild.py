@@ -14,10 +14,10 @@ from holdfast.client.terminal import report
 from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from holdfast.console.deploy import cluster_file, custody
+from holdfast.console.deploy.archives import Source, is_archive
 from holdfast.console.deploy.bundle import parsed
-from holdfast.console.deploy.drivers import or_own
 from holdfast.console.deploy.flags import Fence
-from holdfast.console.deploy.home import SETTINGS, Home, Settings, exclusive
+from holdfast.console.deploy.home import LAST_PACKAGE, SETTINGS, Home, Settings, exclusive
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
 from holdfast.console.deploy.remote import Remote
 from holdfast.console.deploy.rollout import begin
@@ -54,7 +54,7 @@ class How:
     """The surviving host whose configuration is used, as [USER@]ADDRESS. The default is this
     host."""
     package: Path | None = None
-    """The wheels for blank machines. The default is the package or release of this command."""
+    """The archive for blank machines. The default is the package or release of this command."""
     fence: Fence = ()
     new_records: bool = False
     """Create new ownership records because the old ones are lost, even though a leader answers."""
@@ -87,7 +87,9 @@ async def rebuild(
     """
     addresses = dict(cluster_file.pair(one, "PLACE") for one in places)
     named = state_folder(options.state) if options.state or "HOLDFAST_HOME" in os.environ else None
-    source, user = await _source(how.source, named, addresses)
+    archive = how.package if how.package and is_archive(how.package) else None
+    software = Source(archive, named / LAST_PACKAGE if named else None)
+    source, user = await _source(how.source, named, addresses, software)
     home = _home(named, parsed(source.text()).cluster.name)
     options = dataclasses.replace(options, state=home)
     plan = rebuild_plan.unfinished(home)
@@ -95,12 +97,12 @@ async def rebuild(
         report("The plan of an interrupted rebuild is not followed, because this command differs.")
         plan = None
     if plan:
-        machines = await survivors.find(parsed(as_text(plan.text)), user)
+        machines = await survivors.find(parsed(as_text(plan.text)), user, software)
         if any(survivor.mark().running() for survivor in machines.survivors.values()):
             plan = None  # a rescue has come after it
     if not plan:
         text = cluster_file.with_machines(source.text(), addresses, how.fence)
-        machines = await survivors.find(parsed(text), user)
+        machines = await survivors.find(parsed(text), user, software)
     resumed = plan is not None
     try:
         if plan:
@@ -120,7 +122,7 @@ async def rebuild(
 
 
 async def _source(
-    given: str | None, home: Path | None, addresses: dict[str, str]
+    given: str | None, home: Path | None, addresses: dict[str, str], software: Source
 ) -> tuple[Survivor, str]:
     """The host of `--from`, and the user for ssh. A place's name stands for its address."""
     here, cure = local.find(), "run this as root on a surviving host, or give --from ADDRESS"
@@ -137,7 +139,7 @@ async def _source(
         else None
     )
     addresses = {n: one.address for n, one in (known.places() if known else {}).items()} | addresses
-    found = await survivors.look_at(Remote(name, addresses.get(name, name), user))
+    found = await survivors.look_at(Remote(name, addresses.get(name, name), user, source=software))
     if found is None:
         raise HoldfastError("is a blank machine", place=name, cure=cure)
     return found, user
@@ -225,7 +227,7 @@ async def _prepare(plan: Plan, home: Path, machines: Machines, how: How, options
     key_folder.complete(out, text, machines, settings, home)
     if plan.new_records:
         staged = dataclasses.replace(options, state=out)
-        async with begin(staged, "rebuild", or_own(how.package)) as rollout:
+        async with begin(staged, "rebuild", how.package) as rollout:
             plan = await recreating.halt(rollout, plan, machines)
     plan.store(home)
     return plan
@@ -235,8 +237,8 @@ async def _carry_out(plan: Plan, home: Path, how: How, options: Options, *, resu
     with exclusive(home):
         key_folder.put_in_place(home / NEW_KEYS, home, home / "before-rebuild" / plan.id)
     if not plan.new_records:
-        await _with_old_records(plan, home, or_own(how.package), options)
-    async with begin(options, "rebuild", or_own(how.package)) as rollout:
+        await _with_old_records(plan, home, how.package, options)
+    async with begin(options, "rebuild", how.package) as rollout:
         if plan.new_records:
             await recreating.start(rollout, plan, resumed=resumed)
         bus, file = (await rollout.cluster()).bus, parsed(rollout.text)
@@ -273,7 +275,7 @@ async def _with_old_records(plan: Plan, home: Path, package: Path | None, option
             async with begin(options, f"replace {name}", package) as rollout:
                 in_use, address = await rollout.in_use(), {name: wanted.places()[name].address}
                 rollout.text = cluster_file.with_machines(in_use, address, plan.fence)
-                found = await survivors.look_for(wanted, name, plan.user)
+                found = await survivors.look_for(wanted, name, plan.user, rollout.home.source)
                 job = Replacement(rollout, in_use, name, found, options)
                 job.plan(await (await rollout.cluster()).status())
                 await job.carry_out(plan.reason)

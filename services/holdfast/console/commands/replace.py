@@ -10,7 +10,6 @@ from holdfast.client.leader import LEADER_WITHIN, read_status
 from holdfast.client.terminal import report
 from holdfast.console.deploy import cluster_file, custody
 from holdfast.console.deploy.bundle import parsed
-from holdfast.console.deploy.drivers import or_own
 from holdfast.console.deploy.flags import Fence
 from holdfast.console.deploy.rollout import Rollout, begin
 from holdfast.console.deploy.running import USUAL, Options
@@ -45,17 +44,17 @@ async def replace(
     place
         The host or witness, such as alpha. To give it a new address, write alpha=10.0.0.7.
     package
-        The wheels of the cluster's version. The default is the package or release of this command.
+        The archive of the cluster's version. The default is the package or release of this command.
     """
     name, address = cluster_file.pair(place, "PLACE") if "=" in place else (place, "")
-    async with begin(options, f"replace {name}", or_own(package)) as rollout:
+    async with begin(options, f"replace {name}", package) as rollout:
         status, in_use = await _status(rollout), await rollout.in_use()
         if name not in parsed(in_use).places():
             cure = f"one of: {', '.join(parsed(in_use).places())}"
             raise HoldfastError("there is no such place", place=name, cure=cure)
         rollout.text = cluster_file.with_machines(in_use, {name: address} if address else {}, fence)
         found = await survivors.look_for(
-            parsed(rollout.text), name, rollout.home.settings().ssh_user
+            parsed(rollout.text), name, rollout.home.settings().ssh_user, rollout.home.source
         )
         job = Replacement(rollout, in_use, name, found, options)
         await job.examine_light_witness(status)

@@ -72,7 +72,7 @@ async def rescue(
     try:
         mark = _begin(here, group, reason)
     except machine.Failed as error:
-        raise HoldfastError(error.args[0], place=here.place, cure=error.args[1]) from error
+        raise error.at(here.place) from error
     return exit_code(await _follow(here, mark, group, timeout), changed=new)
 
 

@@ -1,11 +1,10 @@
-"""What a place is given: its bundle of files, a compressed tar archive, and Holdfast's wheels."""
+"""What a place is given: its bundle of files, as a compressed tar archive."""
 
 import gzip
 import io
 import re
 import tarfile
 import time
-import zipfile
 import zlib
 from pathlib import Path
 from typing import BinaryIO
@@ -21,7 +20,6 @@ from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile
 from holdfast.config.web import serving
-from holdfast.console.deploy import wheels
 from holdfast.console.deploy.machine import CLUSTER, MANIFEST, as_bytes, as_text
 from holdfast.console.deploy.steps import Files, Manifest
 from holdfast.console.provision.files import replacing
@@ -32,10 +30,6 @@ MOST_BYTES = 8 * 1024 * 1024
 _TEMPLATES = Path(__file__).parent
 _KNOWN = re.compile(
     r"bundle\.json|cluster\.toml|compose\.yaml|\.env|(secrets|systemd)(/\w[\w@.-]*){1,2}"
-)
-_BUILD_WHEELS = (
-    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW "
-    "'.[host,web,snmp,apprise]'"
 )
 
 
@@ -153,13 +147,3 @@ def _unpacked(path: Path | BinaryIO) -> Files:
     if missing := {MANIFEST, CLUSTER} - files.keys():
         raise ValueError(f"it lacks {min(missing)}")
     return files
-
-
-def read_package(path: Path) -> wheels.Package:
-    """Raises HoldfastError."""
-    try:
-        return wheels.read(path)
-    except (OSError, EOFError, ValueError, zipfile.BadZipFile, zlib.error) as error:
-        raise HoldfastError(
-            f"is no package: {error}", place=str(path), cure=_BUILD_WHEELS
-        ) from error

@@ -10,7 +10,6 @@ import shlex
 import shutil
 import signal
 import tempfile
-import tomllib
 from pathlib import Path
 
 from holdfast.console.deploy.engine import (
@@ -20,10 +19,8 @@ from holdfast.console.deploy.engine import (
     containers,
     image_id,
     in_image,
-    move_children,
     state_folder,
     variables,
-    volume_folder,
 )
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
@@ -33,7 +30,6 @@ from holdfast.console.deploy.key_steps import (
     note_keys,
     reload_bus,
     secrets_of,
-    uses_list,
 )
 from holdfast.console.deploy.machine import (
     CLUSTER,
@@ -90,7 +86,6 @@ def inspect_machine(files: Files) -> Found:
         text=read_file(ETC / CLUSTER),
         environment=variables().get("IMAGE", ""),
         running=[one for one in SERVICES if _NAMES[one] in found],
-        releases=[],
         left=has_left(state_folder()),
     )
 
@@ -107,21 +102,6 @@ def prune() -> None:
     shutil.rmtree(CACHE, ignore_errors=True)
 
 
-def extends_leases(environment: str) -> bool:
-    """Whether that version can hold leases through announced work."""
-    return "--network" in in_image(environment, "holdfast maintenance on --help")
-
-
-def signs_requests(environment: str) -> bool:
-    """Whether that version has signed requests, and writes the records where they are reserved."""
-    return "yes" in in_image(environment, "holdfast operator -h >/dev/null 2>&1 && echo yes || :")
-
-
-def keeps_workloads(files: Files, environment: str) -> bool:
-    """Whether what the services of that version start outlives their restart."""
-    return defines(_project(files, environment), WORKLOADS)
-
-
 def check(files: Files, environment: str) -> list[str]:
     """Try the bundle with that image, changing nothing. Returns the services to (re)start."""
     pull(environment)
@@ -130,8 +110,6 @@ def check(files: Files, environment: str) -> list[str]:
         problem = "this machine keeps votes and records of an earlier installation"
         raise Failed(problem, f"save and remove the volumes {STATE_VOLUME} and holdfast-*_bus")
     project, found, wanted = _project(files, environment), _running(), image_id(environment)
-    if "recovery" in project["services"] and not defines(project, WORKLOADS):
-        _refuse_filesystems(files[CLUSTER], environment)
     _try(files, environment)
     current = [
         name
@@ -145,12 +123,6 @@ def check(files: Files, environment: str) -> list[str]:
     ]
     outdated = WORKLOADS in found and found[WORKLOADS].image_id != wanted
     return [*stale, WORKLOADS] if outdated and defines(project, WORKLOADS) else stale
-
-
-def _refuse_filesystems(text: str, image: str) -> None:
-    for name, group in tomllib.loads(text.removeprefix("\ufeff")).get("groups", {}).items():
-        if any(one.get("kind") == "filesystem" for one in group.get("resources", {}).values()):
-            raise Failed(f"{image} cannot mount the file system of {name}", "take a newer image")
 
 
 def _try(files: Files, image: str) -> None:
@@ -175,8 +147,8 @@ def refresh(files: Files) -> None:
     _set_up()
 
 
-def install_keys(files: Files) -> bool:
-    """Put the bundle's keys into effect. Returns whether the place's version uses the list."""
+def install_keys(files: Files) -> None:
+    """Put the bundle's keys into effect."""
     require_place(files)
     place = variables()
     if not place:
@@ -190,7 +162,6 @@ def install_keys(files: Files) -> bool:
             hang_up = functools.partial(os.kill, bus.pid, signal.SIGHUP)
             reload_bus(manifest_of(files)["bus_health"], hang_up, _log_command("bus"))
         note_keys(files, place["IMAGE"])
-    return uses_list(volume_folder(f"{place['COMPOSE_PROJECT_NAME']}_config") / "bus")
 
 
 def start(files: Files, environment: str, services: list[str]) -> None:
@@ -216,10 +187,6 @@ def start(files: Files, environment: str, services: list[str]) -> None:
 def _restart(project: Project, services: list[str]) -> None:
     found = _running()
     names = [_NAMES[one] for one in project["services"] if one in services]
-    for name in {"storage", "recovery"}.intersection(names, found):
-        # In bundles of earlier versions, data paths and programs run in their service's container.
-        if WORKLOADS in found and "outlive" not in found[name].command:
-            move_children(found[name], found[WORKLOADS])
     killed = [_NAMES[one] for one in SERVICES if one in services and _NAMES[one] not in names]
     if "recovery" in names:
         # If it were asked to end, it would tell recovery to stop the groups.

@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 from typing import TypedDict
 
+from holdfast.console.deploy import releases
 from holdfast.console.deploy.engine import (
     compose,
     containers,
@@ -31,22 +32,24 @@ from holdfast.console.deploy.machine import (
     STEP_WITHIN,
     STORE,
     Failed,
-    holdfast_starts,
     read_file,
     run,
     unit_name,
     write_file,
 )
-from holdfast.console.deploy.steps import MARK, Files, bus_is_well, manifest_of, unpack
+from holdfast.console.deploy.steps import Files, bus_is_well, manifest_of, unpack
+from holdfast.rescue import mark as rescue_mark
+from holdfast.rescue.mark import MARK, PROGRESS
+from holdfast.rescue.stops import STOPS
 
-PROGRESS, REBUILT = "recovery/rescued.json", "secrets/rebuilt.json"
+REBUILT = f"secrets/{rescue_mark.REBUILT}"
 TROUBLES = "notifier/troubles.json"
 BUS_WITHIN, MOST_BYTES = 20.0, 1 << 20
 _SURVEYED = (
     MARK,
     f"recovery/{CLUSTER}",
     f"failover_decider/{CLUSTER}",
-    "failover_decider/stops.json",
+    STOPS,
     "recovery/groups/*.json",
     "storage_replication/*/superblock",
     "storage_replication/*/instance",
@@ -71,7 +74,6 @@ class Survey(TypedDict):
     place: str
     image: str
     text: str
-    knows_rescue: bool
     state: Files
     secrets: Files
 
@@ -83,7 +85,6 @@ def survey() -> Survey:
         place=place,
         image=image,
         text=read_file(ETC / CLUSTER),
-        knows_rescue=bool(image) or not place or _knows_rescue(installed_environment()),
         state=_read(_state(), *_SURVEYED),
         secrets=_read(ETC / "secrets", "*", "channels.d/*", "operator/ca.pem"),
     )
@@ -104,12 +105,6 @@ def _store() -> Path:
     return volume_folder(f"{project}_bus") if project else STORE
 
 
-def _knows_rescue(environment: str) -> bool:
-    asked = "import holdfast.rescue; print('found')"
-    starts = holdfast_starts(environment)
-    return starts and "found" in run(f"{environment}/bin/python", "-Ic", asked, codes=(0, 1))
-
-
 def follow_mark(environment: str, host: bool) -> None:
     """Start the services that read the mark, also at each boot; from `environment`, if need be."""
     if variables():
@@ -117,7 +112,7 @@ def follow_mark(environment: str, host: bool) -> None:
         return
     services = ["failover_decider", *(["storage_replication", "recovery"] if host else [])]
     units, verb = list(map(unit_name, services)), "start"
-    if not _knows_rescue(installed_environment()):
+    if not releases.starts(installed_environment()):
         use_environment(environment)
         verb = "restart"
     run("systemctl", "enable", *units)

@@ -1,17 +1,15 @@
-"""The docker engine of a place, and its Compose project. Sent over ssh: see `steps.py`."""
+"""The docker engine of a place, and its Compose project."""
 
-import contextlib
 import json
 import os
 import shutil
 from pathlib import Path
 from typing import NamedTuple
 
-from holdfast.console.deploy.machine import ETC, INSTALL_WITHIN, Failed, read_file, run
+from holdfast.console.deploy.machine import ETC, INSTALL_WITHIN, read_file, run
 
 STATE_VOLUME = "holdfast-state"
 _LABEL = "com.docker.compose"
-_CGROUPS = Path("/sys/fs/cgroup")
 
 
 class Container(NamedTuple):
@@ -20,7 +18,6 @@ class Container(NamedTuple):
     id: str
     image: str
     image_id: str
-    command: list[str]
     pid: int
     runs: bool
 
@@ -51,7 +48,6 @@ def containers() -> dict[str, Container]:
             id=one["Id"],
             image=one["Config"]["Image"],
             image_id=one["Image"],
-            command=one["Config"]["Cmd"] or [],
             pid=one["State"]["Pid"],
             runs=one["State"]["Running"],
         )
@@ -83,28 +79,3 @@ def volume_folder(name: str) -> Path:
     """The same for any volume."""
     inspect = ("docker", "volume", "inspect", "--format={{.Mountpoint}}", name)
     return Path(run(*inspect, codes=(0, 1)).strip() or os.devnull)
-
-
-def move_children(source: Container, target: Container) -> None:
-    """Keep the engine from killing what `source` has started in process groups of their own, by
-    moving that to the control groups of `target`. Raises Failed, OSError."""
-    listed = run("docker", "top", source.id, "-o", "pid,pgid").splitlines()[1:]
-    groups = dict(map(str.split, listed))
-    files = _cgroup_files(target.pid)
-    if not files:
-        raise Failed(f"{_CGROUPS} does not show the containers", "give --move")
-    for pid, group in groups.items():
-        if group != groups[str(source.pid)]:
-            with contextlib.suppress(ProcessLookupError):
-                for file in files:
-                    file.write_text(pid)
-
-
-def _cgroup_files(pid: int) -> list[Path]:
-    """The `cgroup.procs` of a process: one in version 2, one for each controller in version 1."""
-    lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
-    names = {line.split(":", 2)[2].strip("/") for line in lines} - {""}
-    found = [
-        top / name / "cgroup.procs" for top in (_CGROUPS, *_CGROUPS.iterdir()) for name in names
-    ]
-    return [one for one in found if one.is_file() and str(pid) in one.read_text().split()]

@@ -6,7 +6,8 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 
 import msgspec
@@ -23,6 +24,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new, refuse_claims, refuse_watchdogs
 from holdfast.console.deploy import bundle
+from holdfast.console.deploy.archives import Source, is_archive
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
 from holdfast.console.deploy.flags import NO_LAYOUT, NO_MAILING, Deployment, Layout
@@ -40,7 +42,7 @@ from holdfast.keys.confirmation import OPERATOR
 from holdfast.keys.operators import SHARED
 from holdfast.rescue.mark import REBUILT
 
-SETTINGS = "deployment.json"
+SETTINGS, LAST_PACKAGE = "deployment.json", "package.json"
 OPERATOR_PLACES = "operator_places"
 """Among a place's secrets: the places that have the operator's key."""
 
@@ -76,6 +78,15 @@ class Home:
     """One such folder. Every method raises HoldfastError."""
 
     path: Path
+    package: Path | None = None
+    """The archive or image that the command has named."""
+    _remotes: dict[tuple[str, str], Remote] = field(default_factory=dict, init=False, compare=False)
+
+    @cached_property
+    def source(self) -> Source:
+        """Where its machines get their releases from."""
+        is_image = self.package and self.settings().image and not is_archive(self.package)
+        return Source(None if is_image else self.package, self.path / LAST_PACKAGE)
 
     @property
     def which(self) -> Which:
@@ -145,8 +156,9 @@ class Home:
             cure = "finish `holdfast witness replace`: run it again"
             raise NoAnswer(f"is being moved away from {address}", place=place, cure=cure)
         if light := LightWitness.of(parsed(text), place):
-            return LightRemote(place, address, "", light, self.path)
-        return Remote(place, address, self.settings().ssh_user)
+            return LightRemote(place, address, "", light, self.path, source=self.source)
+        remote = Remote(place, address, self.settings().ssh_user, source=self.source)
+        return self._remotes.setdefault((place, address), remote)  # it remembers the releases
 
     def bundle(self, text: str, place: str) -> Files:
         """The bundle of a place, with that cluster file. It lacks keys that were moved there."""

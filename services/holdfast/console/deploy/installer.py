@@ -8,6 +8,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from holdfast.console.deploy import releases
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
     delete_cluster_files,
@@ -16,7 +17,6 @@ from holdfast.console.deploy.key_steps import (
     note_keys,
     reload_bus,
     secrets_of,
-    uses_list,
 )
 from holdfast.console.deploy.machine import (
     BUS_USER,
@@ -24,25 +24,19 @@ from holdfast.console.deploy.machine import (
     COMMAND,
     ETC,
     NEEDRESTART,
-    RELEASES,
     SERVICES,
     STATE,
     STORE,
     UNITS,
     Failed,
     bus_user,
-    holdfast_starts,
-    python_of,
     read_file,
     run,
-    this_processor,
-    this_python,
     unit_name,
     unit_property,
     unit_states,
     write_file,
 )
-from holdfast.console.deploy.releases import prune as prune  # one of `drivers.Steps`
 from holdfast.console.deploy.steps import (
     Files,
     Found,
@@ -56,17 +50,6 @@ from holdfast.console.deploy.steps import (
     wait_until_ready,
 )
 
-_WEB_AS_ROOT = f"""# This version's web service cannot run as a user of its own.
-[Service]
-User=root
-StateDirectory={STATE.name}/web
-TemporaryFileSystem=
-ReadWritePaths={STATE}
-InaccessiblePaths=
-InaccessiblePaths=-{ETC}/secrets/operator -/run/systemd/private -/run/dbus -/run/docker.sock
-"""
-"""With `StateDirectory`, systemd gives the service's folder back to root."""
-
 
 def inspect_machine(files: Files) -> Found:
     """Refuses a machine that is not the place of this bundle."""
@@ -74,47 +57,27 @@ def inspect_machine(files: Files) -> Found:
     text = read_file(ETC / CLUSTER)
     if not Path("/run/systemd/system").is_dir():
         raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
-    environment = installed_environment()
-    releases = {str(one.parent) for one in RELEASES.glob("*/complete")}
-    known = {environment, *releases} - {""}
-    broken = {one for one in known if not holdfast_starts(one)}
-    states = dict(unit_states())
+    environment, states = installed_environment(), dict(unit_states())
+    kept = releases.by_version(environment)
     running = [one for one in SERVICES if states[one] not in ("inactive", "failed")]
-    # nats-server needs no Python; the other services are then restarted without end.
-    if environment in broken and all(states[one] != "active" for one in SERVICES if one != "bus"):
-        running = []
+    if environment and environment not in kept.values():
+        environment = ""
+        # Services that do not start are restarted without end. Only nats-server may still run.
+        if all(states[one] != "active" for one in SERVICES if one != "bus"):
+            running = []
     return Found(
         text=text,
-        environment="" if environment in broken else environment,
+        environment=environment,
         running=running,
-        releases=[Path(one).name for one in releases - broken],
-        broken=sorted(broken),
-        python=this_python(),
-        processor=this_processor(),
+        version=releases.version_of(environment) if environment else "",
+        kept=kept,
         left=has_left(STATE),
-        other_python=sorted(one for one in known - broken if python_of(one) != this_python()),
     )
 
 
 def installed_environment() -> str:
     program = re.search(r"path=(\S+)/bin/python ", unit_property("failover_decider", "ExecStart"))
     return program[1] if program else ""
-
-
-def extends_leases(environment: str) -> bool:
-    """Whether that version can hold leases through announced work."""
-    return "--network" in run(f"{environment}/bin/holdfast", "maintenance", "on", "--help")
-
-
-def signs_requests(environment: str) -> bool:
-    """Whether that version has signed requests, and writes the records where they are reserved."""
-    asked = '"$0" operator --help >/dev/null 2>&1 && echo yes || :'
-    return "yes" in run("sh", "-c", asked, f"{environment}/bin/holdfast")
-
-
-def keeps_workloads(files: Files, environment: str) -> bool:
-    """Whether what the services start outlives their restart: the units see to that."""
-    return True
 
 
 def check(files: Files, environment: str) -> list[str]:
@@ -133,15 +96,8 @@ def check(files: Files, environment: str) -> list[str]:
     active = [one for one, state in unit_states() if state == "active"]
     stamp = _stamp(manifest, environment)
     current = [one for one in active if read_file(ETC / "started" / one) == stamp]
-    wanted = _services(manifest, environment)
+    wanted = manifest["services"]
     return [one for one in SERVICES if one in wanted + active and one not in current]
-
-
-def _services(manifest: Manifest, environment: str) -> list[str]:
-    """Those of the bundle that this version has."""
-    imports = "import holdfast.web.service; print('found')"
-    has_web = "found" in run(f"{environment}/bin/python", "-I", "-c", imports, codes=(0, 1))
-    return [one for one in manifest["services"] if one != "web" or has_web]
 
 
 def _check_machine(manifest: Manifest, environment: str) -> None:
@@ -173,8 +129,8 @@ def refresh(files: Files) -> None:
     unpack(files, ETC, pwd.getpwnam(BUS_USER).pw_gid)
 
 
-def install_keys(files: Files) -> bool:
-    """Put the bundle's keys into effect. Returns whether the place's version uses the list."""
+def install_keys(files: Files) -> None:
+    """Put the bundle's keys into effect."""
     require_place(files)
     manifest, environment = manifest_of(files), installed_environment()
     if not environment:
@@ -191,7 +147,6 @@ def install_keys(files: Files) -> bool:
                 f"journalctl --unit {unit_name('bus')}",
             )
         note_keys(files, environment)
-    return uses_list(ETC / "bus")
 
 
 def start(files: Files, environment: str, services: list[str]) -> None:
@@ -213,13 +168,12 @@ def start(files: Files, environment: str, services: list[str]) -> None:
     if not (ETC / "place.env").exists():
         write_file(ETC / "place.env", "\n".join([*_variables(manifest), ""]), 0o644)
     _install_units(files, environment)
-    wanted = _services(manifest, environment)
-    if "web" not in wanted and unit_property("web", "UnitFileState") == "enabled":
+    if "web" not in manifest["services"] and unit_property("web", "UnitFileState") == "enabled":
         run("systemctl", "disable", "--now", unit_name("web"))
-    run("systemctl", "enable", "--no-reload", *map(unit_name, wanted))
+    run("systemctl", "enable", "--no-reload", *map(unit_name, manifest["services"]))
     run("systemctl", "daemon-reload")
     run("sync", "--file-system", ETC, UNITS)
-    for one in (one for one in services if one != "web" or one in wanted):
+    for one in (one for one in services if one != "web" or one in manifest["services"]):
         if f"path={environment}/bin/" not in unit_property(one, "ExecStart"):
             cure = f"remove that ExecStart; `systemctl cat {unit_name(one)}` shows it"
             raise Failed(f"a drop-in gives {unit_name(one)} another program", cure)
@@ -245,23 +199,17 @@ def _write_bus(manifest: Manifest, environment: str) -> None:
 
 
 def _install_units(files: Files, environment: str) -> None:
-    (UNITS / "system.slice.d/00-holdfast.conf").unlink(missing_ok=True)  # of 1.0.0 and before
     for name, text in files.items():
         if name == "systemd/needrestart.conf":
             write_file(NEEDRESTART, text, 0o644)
         elif name.startswith("systemd/"):
             write_file(UNITS / name.removeprefix("systemd/"), text, 0o644)
-    imports = "import holdfast.web.files; print('found')"
-    if "found" not in run(f"{environment}/bin/python", "-I", "-c", imports, codes=(0, 1)):
-        write_file(UNITS / f"{unit_name('web')}.service.d/user.conf", _WEB_AS_ROOT, 0o644)
-        # The page too: its state is reached through the folder that ends with the copies.
-        units = unit_name("web"), unit_name("web.files")
-        run("systemctl", "stop", *units, codes=(0, 5))  # 5: no such unit
     use_environment(environment)
 
 
 def use_environment(environment: str) -> None:
     """Have the units and the command run from there."""
+    releases.note_change(installed_environment(), environment)
     # The real path, not a link: a process that runs on must go on importing its own version.
     for unit, program in (
         ("holdfast@", "python -m holdfast.%i"),
@@ -279,8 +227,13 @@ def ready(files: Files, only: list[str] | None = None) -> None:
     manifest = manifest_of(files)
     wanted = [one for one in manifest["services"] if not only or one in only]
     if "web" in wanted and unit_property("web", "UnitFileState") != "enabled":
-        wanted.remove("web")  # its version has none
+        wanted.remove("web")  # its turn to get the page is still to come
     wait_until_ready(manifest, wanted, STATE, lambda one: f"journalctl --unit {unit_name(one)}")
+
+
+def prune() -> None:
+    """Delete the releases that nothing needs."""
+    releases.prune()
 
 
 def leave(files: Files) -> None:
@@ -293,7 +246,7 @@ def leave(files: Files) -> None:
         file.unlink(missing_ok=True)
         with contextlib.suppress(OSError):  # others have files there, too
             file.parent.rmdir()
-    for file in [*UNITS.glob("holdfast*.service"), NEEDRESTART]:
+    for file in [*UNITS.glob("holdfast*.service"), NEEDRESTART, releases.PREVIOUS]:
         file.unlink(missing_ok=True)
     run("systemctl", "daemon-reload")
     delete_cluster_files(STATE)

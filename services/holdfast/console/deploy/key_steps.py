@@ -1,4 +1,4 @@
-"""What both kinds of installation do with a bundle's keys. Sent over ssh: see `steps.py`."""
+"""What both kinds of installation do with a bundle's keys."""
 
 import contextlib
 import hashlib
@@ -153,11 +153,6 @@ def note_keys(files: dict[str, str], environment: str) -> None:
 def _stamp(files: dict[str, str], environment: str) -> str:
     keys = json.dumps([secrets_of(files), _drops_operator(files)], sort_keys=True)
     return f"{environment} {hashlib.sha256(as_bytes(keys)).hexdigest()}\n"
-
-
-def uses_list(bus_folder: Path) -> bool:
-    """Whether nats-server's configuration was written by a version that knows `pins.json`."""
-    return 'server_tags: ["keys:' in read_file(bus_folder / "nats.conf")
 
 
 def reload_bus(monitor: str, hang_up: Callable[[], object], log_command: str) -> None:

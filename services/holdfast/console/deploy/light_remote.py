@@ -58,7 +58,7 @@ def missing_secret_files(files: Files) -> list[str]:
     return [str(path) for path in wanted if f"secrets/{path.name}" not in files]
 
 
-@dataclass(frozen=True)
+@dataclass
 class LightRemote(Remote):
     """Each step is the method of its name, and an `environment` is a version or empty for any."""
 
@@ -68,10 +68,8 @@ class LightRemote(Remote):
 
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Raises HoldfastError."""
-        if step.__name__ in ("extends_leases", "signs_requests"):
-            result: Any = True  # every version with light witnesses does
-        elif step.__name__ in ("refresh", "prune", "renew_store"):
-            result = None
+        if step.__name__ in ("refresh", "prune", "renew_store"):
+            result: Any = None
         else:
             result = await getattr(self, f"_{step.__name__}")(*args, **kwargs)
         outcome: R = result
@@ -98,11 +96,11 @@ class LightRemote(Remote):
 
     async def _inspect_machine(self, files: Files) -> Found:
         if (found := await self.installed()) is None:
-            return Found(text="", environment="", running=[], releases=[])
+            return Found(text="", environment="", running=[])
         text, services = files[CLUSTER], manifest_of(files)["services"]
         if found.voter_lists != bundle.parsed(text).cluster.voter_lists():
             text = cluster_file.with_voters(text, *found.voter_lists)
-        return Found(text=text, environment=found.version, running=services, releases=[])
+        return Found(text=text, environment=found.version, running=services, version=found.version)
 
     async def _clock_and_certificates(self) -> tuple[float, dict[str, str]]:
         found = await self.installed()
@@ -121,7 +119,7 @@ class LightRemote(Remote):
         current = found and found.stamp == manifest["stamp"] and environment in ("", found.version)
         return [] if current else manifest["services"]
 
-    async def _install_keys(self, files: Files) -> bool:
+    async def _install_keys(self, files: Files) -> None:
         try:
             if (found := await self.installed()) is None:
                 raise NoAnswer("does not answer", place=self.place, cure="")
@@ -134,7 +132,6 @@ class LightRemote(Remote):
                 cure=f"run `holdfast deploy` when it is up, or copy {self._save(files)} to "
                 f"{self.address} and run `{command}` there",
             ) from error
-        return True
 
     async def _start(self, files: Files, environment: str, services: list[str]) -> None:
         def has_version(found: Installed | None) -> bool:

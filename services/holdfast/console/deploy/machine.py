@@ -1,25 +1,26 @@
-"""The paths of an installed place, and the installer's access to files, programs and systemd.
+"""The paths of an installed place, and the installer's access to files, programs and systemd."""
 
-This file is sent over ssh with the steps (`steps.py`), so it uses the standard library only.
-"""
-
-import base64
 import contextlib
 import fcntl
 import os
 import pwd
-import subprocess
-import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
+
+from holdfast.console.provision import files
+from holdfast.local import paths, programs
+from holdfast.local.step_runner import Failed as Failed
 
 MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
 ETC = Path("/etc/holdfast")
-STATE, STORE = Path("/var/lib/holdfast"), Path("/var/lib/holdfast-bus")
+STATE, STORE = Path(paths.STATE), Path(paths.STORE)
 RELEASES = Path("/opt/holdfast-releases")
-PACKAGED, PACKAGED_WHEELS = RELEASES / "packaged", Path("/usr/lib/holdfast/wheels")
-"""Of the deb or rpm package: the link to the `bin` of its release, and its wheels."""
+PACKAGED, PACKAGED_ARCHIVES = RELEASES / "packaged", Path("/usr/lib/holdfast")
+"""Of the deb or rpm package: the link to the `bin` of its release, and its archives."""
+KEPT_ARCHIVES = "archives"
+"""The folder of a release that has its archives, so that a survivor can install new machines."""
+LOCK = Path("/run/holdfast-installer.lock")
 UNITS = Path("/usr/local/lib/systemd/system")
 """What the operator puts into /etc/systemd/system takes precedence, and is never touched."""
 NEEDRESTART = Path("/etc/needrestart/conf.d/holdfast.conf")
@@ -39,10 +40,6 @@ WORKLOADS = "workloads"
 STEP_WITHIN, INSTALL_WITHIN, ASK_WITHIN, POLL = 120.0, 900.0, 5.0, 0.5
 
 
-class Failed(Exception):
-    """Its arguments are the problem and the cure."""
-
-
 def as_text(raw: bytes) -> str:
     """Loses no byte, whatever the encoding: a cluster file is known by its digest."""
     return raw.decode(errors="surrogateescape")
@@ -53,15 +50,10 @@ def as_bytes(text: str) -> bytes:
     return text.encode(errors="surrogateescape")
 
 
-def write_file(path: Path, text: str, mode: int, group: int = 0) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    partial = path.with_name(f".{path.name}.new")
-    with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
-        os.fchown(file.fileno(), 0, group)
-        file.write(as_bytes(text))
-        file.flush()
-        os.fsync(file.fileno())
-    partial.replace(path)
+def write_file(path: Path, text: str, mode: int, group: int | None = None) -> None:
+    """Replace a file with the text of `read_file`, and make its folder if need be."""
+    files.folder(path.parent, 0o755)
+    files.write(path, as_bytes(text), mode, group=group)
 
 
 def read_file(path: Path) -> str:
@@ -90,25 +82,14 @@ def run(
     codes: tuple[int, ...] = (0,),
     folder: Path = Path("/"),
     text: str = "",
-    launcher: Sequence[str] = (),
 ) -> str:
-    """Run a program, through `launcher` if there is one, and return its output. Raises Failed."""
-    command = (*launcher, *argv)
-    try:
-        done = subprocess.run(
-            command, input=text, capture_output=True, errors="replace", timeout=within, cwd=folder
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise Failed(str(error), cure) from error
-    if done.returncode not in codes:
-        output = (done.stdout + done.stderr).strip()[-2000:]
-        raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {output}", cure)
-    return done.stdout
-
-
-def received_file() -> bytes:
-    """Return the content of the next file that `Remote.send` sends with this step."""
-    return base64.b64decode(sys.stdin.readline())
+    """Run a system tool with `text` as its input, and return its output. Raises Failed."""
+    words = list(map(str, argv))
+    ended = programs.run_blocking(words, within, given=as_bytes(text), merged=False, cwd=folder)
+    if ended.code not in codes:
+        output = (ended.output + ended.errors).decode(errors="replace").strip()[-2000:]
+        raise Failed(f"`{' '.join(words[:3])}` failed: {output or ended.how}", cure)
+    return ended.text
 
 
 @contextlib.contextmanager
@@ -118,7 +99,7 @@ def session() -> Iterator[None]:
         raise Failed("this needs root", "run it with sudo")
     os.umask(0o022)
     try:
-        with open("/run/holdfast-installer.lock", "w") as lock:
+        with LOCK.open("w") as lock:
             _take_lock(lock.fileno())
             yield
     except BlockingIOError as error:
@@ -137,28 +118,6 @@ def _take_lock(descriptor: int) -> None:
             return fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         time.sleep(POLL)
     return fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-
-
-def holdfast_starts(environment: str | Path) -> bool:
-    with contextlib.suppress(Failed):
-        run(f"{environment}/bin/python", "-I", "-c", "import holdfast")
-        return True
-    return False
-
-
-def this_python() -> str:
-    return f"{sys.version_info.major}.{sys.version_info.minor}"
-
-
-def this_processor() -> str:
-    """Return it as wheels name it. A 32-bit system may run on a 64-bit kernel, as on a Pi."""
-    return os.uname().machine if sys.maxsize > 2**32 else f"32-bit {os.uname().machine}"
-
-
-def python_of(environment: str | Path) -> str:
-    """The version of Python that an environment was made with, such as 3.11."""
-    folders = Path(environment).glob("lib/python3.*")
-    return min((one.name.removeprefix("python") for one in folders), default="")
 
 
 def last_beat(folder: Path) -> int | None:

@@ -11,7 +11,7 @@ from holdfast.config.live import fixed
 from holdfast.console.deploy import machine
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, side_by_side
-from holdfast.console.deploy.remote import NoAnswer
+from holdfast.console.deploy.remote import NoAnswer, NoRelease
 from holdfast.console.deploy.rollout import Rollout, begin
 from holdfast.console.deploy.running import Options
 from holdfast.console.frame.endings import OnlyPlanned, Unchanged
@@ -20,10 +20,10 @@ from holdfast.console.provision import key_list
 
 @asynccontextmanager
 async def operation(
-    options: Options, name: str, package: Path | None = None
+    options: Options, name: str, package: Path | None = None, kept: str = ""
 ) -> AsyncIterator[Rollout]:
     """As `begin`. Raises Unchanged at the end if no place has needed anything."""
-    async with begin(options, name, package) as rollout:
+    async with begin(options, name, package, kept) as rollout:
         yield rollout
     if not rollout.changed:
         raise Unchanged
@@ -32,8 +32,9 @@ async def operation(
 
 
 async def preview(rollout: Rollout, *changes: str) -> None:
-    """With `--dry-run`, show what each place would get, and raise OnlyPlanned. Only reads.
+    """With `--dry-run`, show what each place would get, and raise OnlyPlanned.
 
+    To be examined, a machine may get a release, which nothing uses and which is reported.
     `changes` say what the command is for, if every service has to restart for it.
     Raises HoldfastError if the state of the cluster forbids the restarts.
     """
@@ -57,14 +58,12 @@ async def preview(rollout: Rollout, *changes: str) -> None:
 async def _examine(rollout: Rollout, name: str, *, all_stale: bool) -> tuple[str, Place | None]:
     remote, place = rollout.home.remote(rollout.text, name), None
     if name in key_list.places_in(rollout.home.path):  # an inspection needs the place's keys
-        with suppress(NoAnswer):  # a blank machine may lack Python
+        with suppress(NoAnswer, NoRelease):
             place = await rollout.inspect(name)
     if place is None:
         failed, said = await remote.shell("true")
         if failed:
-            raise NoAnswer(
-                f"no answer over ssh: {said.strip()[-1000:]}", place=name, cure=remote.cure
-            )
+            raise remote.no_answer(said)
         return "gets Holdfast, and is started", None
     place.environment = place.found["environment"]
     if not (place.runs and place.environment):

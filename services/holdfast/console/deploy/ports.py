@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-import inspect
-import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from holdfast.checks import ports as search
 from holdfast.client.terminal import report
@@ -14,8 +12,10 @@ from holdfast.console.deploy.remote import Remote
 from holdfast.errors import HoldfastError
 from holdfast.local import firewall, gatherer, knocks
 from holdfast.local.knocks import Attempt
+from holdfast.local.step_runner import Runner
 
 STEP_WITHIN = 45.0
+_Step = Callable[[list[Attempt]], list[Attempt]]
 
 
 class OverSsh:
@@ -28,15 +28,14 @@ class OverSsh:
         """All machines begin to watch, then all knock, and then all tell what has arrived."""
         if not attempts:
             return []
-        source = f"{json.dumps(inspect.getsource(knocks))}\n".encode()
         async with contextlib.AsyncExitStack() as stack:
-            running = {
-                place: await stack.enter_async_context(
-                    gatherer.started(place, remote.cure, remote.argv, source)
-                )
-                for place, remote in self._remotes.items()
-            }
-            for step in ("mark", "knock", "arrivals"):
+            running = {}
+            for place, remote in self._remotes.items():
+                with contextlib.suppress(HoldfastError):
+                    running[place] = await stack.enter_async_context(
+                        remote.started(gatherer.PROGRAM)
+                    )
+            for step in (gatherer.watch, knocks.knock, gatherer.arrivals):
                 results = await asyncio.gather(
                     *(_take(step, place, program, attempts) for place, program in running.items())
                 )
@@ -52,12 +51,11 @@ class OverSsh:
         return ""
 
 
-async def _take(
-    step: str, place: str, program: gatherer.Gatherer, attempts: list[Attempt]
-) -> list[Attempt]:
-    own = [each for each in attempts if place == (each.source if step == "knock" else each.place)]
-    with contextlib.suppress(gatherer.NotGathered):
-        return await program.ask(step, own, list[Attempt], STEP_WITHIN) if own else []
+async def _take(step: _Step, place: str, program: Runner, attempts: list[Attempt]) -> list[Attempt]:
+    knocking = step is knocks.knock
+    own = [each for each in attempts if place == (each.source if knocking else each.place)]
+    with contextlib.suppress(HoldfastError):
+        return await program.run(STEP_WITHIN, step, own) if own else []
     return []
 
 

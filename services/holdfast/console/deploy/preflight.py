@@ -31,8 +31,6 @@ class Restart:
     """If not, the restart is neither announced nor watched."""
     keeps_children: bool = True
     """What recovery and storage_replication have started outlives them."""
-    extends_leases: bool = True
-    """Every version involved can hold leases through announced work."""
     watchdog: bool = False
     """A cluster file gives the host one."""
     votes_gained: int = 0
@@ -194,8 +192,6 @@ def risk(restart: Restart, status: StatusReply) -> str:
     armed = any(one.node == restart.place and one.watchdog is not None for one in status.nodes)
     if restart.watchdog or armed:
         return f"its watchdog would reset it, with {groups}, if recovery restarts slowly"
-    if not restart.extends_leases:
-        return f"one of the versions would stop {groups} if recovery restarts slowly"
     return ""
 
 
@@ -211,9 +207,7 @@ def obstacles(
     if any(one.affects_leases or risk(one, status) for one in restarts):
         yield from in_maintenance(status, absent)
     if any("storage_replication" in one.services for one in restarts):
-        for volume, restore in restores(
-            status.volumes
-        ).items():  # an earlier version drops the mark
+        for volume, restore in restores(status.volumes).items():
             cure = f"wait for its end; if it was interrupted, run `{restore.command}`"
             yield Problem(key=f"volumes.{volume}", problem="is being restored", cure=cure)
     for one in () if may_move else restarts:

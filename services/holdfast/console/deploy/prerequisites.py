@@ -4,30 +4,25 @@ The deb and rpm packages take their dependencies from the same tables.
 """
 
 import re
-from importlib.metadata import version
 
 from holdfast.client.terminal import report
 from holdfast.config import ClusterFile
-from holdfast.console.deploy.machine import CLUSTER, ETC, PACKAGED_WHEELS
+from holdfast.console.deploy.machine import CLUSTER, ETC
 from holdfast.console.deploy.remote import Remote
 from holdfast.kinds.filesystem.needs import packages
 
 _FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
 _VOLUMES_APT, _VOLUMES_DNF = packages(_FOR_VOLUMES)
 APT = {
-    "python": ["python3-venv"],
+    "unpacking": ["tar", "gzip"],
     "volumes": [*_VOLUMES_APT, "libnss-wrapper", "nbd-client"],  # RHEL has nbd only in EPEL
     "fencing": ["fence-agents", "ipmitool", "snmp"],
 }
 DNF = {
-    "python": ["python3", "python3.12"],
+    "unpacking": ["tar", "gzip"],
     "volumes": _VOLUMES_DNF,
     "fencing": ["fence-agents-all"],
 }
-_HAS_PYTHON = (
-    "(for one in python3 /usr/bin/python3.[1-9][0-9]; "
-    "do $one -Ic 'import ensurepip, tomllib' && exit; done)"
-)
 # Nothing is removed, and needrestart restarts nothing. A new machine may still be updating itself.
 _APT_GET = (
     "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=300"
@@ -38,14 +33,9 @@ _INSTALL = {
 }
 
 
-def packaged() -> bool:
-    """Whether the deb or rpm of this command's version is installed here."""
-    return any(PACKAGED_WHEELS.glob(f"holdfast-{version('holdfast')}-*.whl"))
-
-
 def needs(cluster: ClusterFile, place: str) -> dict[str, str]:
     """The rows of the tables that the place needs, each with a shell's test that it is met."""
-    tests = {"python": _HAS_PYTHON}
+    tests = {"unpacking": _has("tar", "gzip")}
     if place in cluster.nodes:
         tests["volumes"] = f"{_has(*_FOR_VOLUMES)} && ({_has('nbd-client')} || ! {_has('apt-get')})"
     if _agents(cluster) and place in cluster.cluster.all_voters():

@@ -1,4 +1,4 @@
-"""The files of a place's Compose project. Sent over ssh: see `steps.py`.
+"""The files of a place's Compose project.
 
 The image that is to run writes the project, since only its own version knows its programs.
 """
@@ -110,9 +110,7 @@ def write(project: Project, text: str, found: dict[str, Container], keep_workloa
         lines += "GROWTH_CAPABILITY=CHOWN\n"
     for name, content in (("compose.yaml", project["compose"]), (".env", lines), (CLUSTER, text)):
         write_file(ETC / name, content, 0o600)
-    if not defines(project, "console"):
-        remove_command()
-    elif _command_is_ours() or not (COMMAND.exists() or COMMAND.is_symlink()):
+    if _command_is_ours() or not (COMMAND.exists() or COMMAND.is_symlink()):
         write_file(COMMAND, _COMMAND.format(folder=ETC, compose=" ".join(compose_program())), 0o755)
 
 

@@ -1,66 +1,27 @@
-"""Runs a step of the installer on another machine, with the user's own ssh and its settings."""
+"""Runs the installer's steps on another machine, with the user's own ssh and its settings.
+
+A step runs in a release of Holdfast there. A machine without a fitting release first gets one,
+which no service uses until a later step says so.
+"""
 
 import asyncio
-import base64
 import contextlib
-import inspect
-import itertools
-import json
-import re
 import shlex
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
-from pathlib import Path
-from typing import ParamSpec, TypeVar
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
+from importlib.metadata import version
+from typing import BinaryIO, ParamSpec, TypeVar
 
-from holdfast.console.deploy import (
-    containers,
-    disaster_steps,
-    engine,
-    installer,
-    key_steps,
-    machine,
-    project,
-    releases,
-    steps,
-    wheels,
-)
+from holdfast.client.terminal import warn
+from holdfast.console.deploy import unpacking
+from holdfast.console.deploy.archives import NAME_IT, Archive, Package, Source, numbers
+from holdfast.console.deploy.machine import INSTALL_WITHIN, RELEASES, STEP_WITHIN, Failed
 from holdfast.errors import HoldfastError, Repair
-from holdfast.local import disk_reserve, files
-from holdfast.local import machine as local_machine
+from holdfast.local import step_runner
 
-WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
-MODULES = (
-    *(files, disk_reserve, local_machine),
-    *(machine, wheels, key_steps, steps, releases, installer),
-    *(engine, project, containers, disaster_steps),
-)
-"""Each after those that it imports."""
-# An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
-_SOURCE = f"""\
-import sys, types
-for name, source in {[(one.__name__, inspect.getsource(one)) for one in MODULES]!r}:
-    sys.modules[name] = module = types.ModuleType(name)
-    exec(source, vars(module))
-sys.modules[{steps.__name__!r}].serve()"""
+WITHIN = INSTALL_WITHIN + 3 * STEP_WITHIN
+INSTALLER = "holdfast.console.deploy"
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
-_LOADER = "import json, sys; exec(json.loads(sys.stdin.readline()))"
-_TOO_OLD = [
-    "has no Python 3.11 or later",
-    "run `apt-get install python3-venv` there (Debian 12, Ubuntu 24.04 or later), "
-    "or `dnf install python3.12 python3`",
-]
-_NO_PYTHON = re.compile(r"python3: (command )?not found|not found: python3|No module named 'json'")
-"""From a shell or sudo; the last from Debian's python3-minimal."""
-# RHEL 9 keeps python3 at 3.9, and calls newer ones python3.N. One line, for any login shell.
-_CHOOSER = (
-    "import os, shutil, sys; "
-    "found = [sys.executable] * (sys.version_info >= (3, 11)); "
-    "found += filter(None, (shutil.which('python3.%d' % n) for n in range(40, 10, -1))); "
-    "os.execv(found[0], [found[0], '-I', '-c', sys.argv[1]]) if found else print(sys.argv[2])"
-)
-_PIECE = 3 << 16
-"""Bytes of a file that are sent at once. A multiple of three has no padding in base64."""
 P = ParamSpec("P")
 R = TypeVar("R")
 
@@ -71,118 +32,130 @@ class NoAnswer(HoldfastError):
     repairs = (Repair.MACHINE, Repair.NETWORK)
 
 
-@dataclass(frozen=True)
+class NoRelease(HoldfastError):
+    """The machine has no release that runs steps, and this command has no archive to send."""
+
+
+@dataclass
 class Remote:
-    """The machine of a place. Any user but root goes through sudo."""
+    """The machine of a place. Any user but root goes through sudo. Raises HoldfastError."""
 
     place: str
     address: str
     user: str
+    source: Source = field(default_factory=Source, kw_only=True, compare=False)
+    _system: unpacking.System | None = field(default=None, init=False, compare=False)
 
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
-        """Run a step there. Keys travel on standard input only. Raises HoldfastError."""
-        return await self.send([], step, *args, **kwargs)
+        """Run one of the steps that `__main__.py` lists. Keys travel on standard input only."""
+        async with self.started(INSTALLER) as runner:
+            return await runner.run(WITHIN, step, *args, **kwargs)
 
-    async def send(
-        self, paths: list[Path], step: Callable[P, R], *args: P.args, **kwargs: P.kwargs
-    ) -> R:
-        """Run a step that takes these files by `received_file`. Raises HoldfastError."""
-        call = [step.__module__, step.__name__, args, kwargs]
-        lines = (f"{json.dumps(part)}\n".encode() for part in (_SOURCE, call))
-        request = itertools.chain(lines, *map(_as_line, paths))
-        output, complaint = await self._ssh(self.argv, request)
+    @contextlib.asynccontextmanager
+    async def started(self, program: str) -> AsyncIterator[step_runner.Runner]:
+        """Start a module of Holdfast that serves steps."""
+        argv = self._command(await self.python(), "-I", "-m", program)
+        async with step_runner.started(argv, self.place, self.no_answer) as runner:
+            yield runner
+
+    async def python(self) -> str:
+        """Return the Python for steps: one of this command's version, if that can be had."""
+        system, ours = await self.survey(), version("holdfast")
+        fitting = [name for name in system.releases if name.startswith(f"{ours}-")]
+        packages = (self.source.default, self.source.own)
+        package = next((one for one in packages if one and one.version == ours), None)
+        if package and (not fitting or _is_unpacked(package, system)):
+            release = await self.install(package)
+        elif fitting or system.releases:
+            release = max(fitting or system.releases, key=numbers)
+        elif self.source.default:
+            release = await self.install(self.source.default)
+        else:
+            raise NoRelease(f"has no release of Holdfast {ours}", place=self.place, cure=NAME_IT)
+        return f"{RELEASES / release}/bin/python"
+
+    async def survey(self) -> unpacking.System:
+        """Return what the machine offers to a release. It is asked only once."""
+        if self._system is None:
+            failed, output = await self.shell(unpacking.survey_script())
+            with contextlib.suppress(ValueError):
+                self._system = None if failed else unpacking.parse_survey(output)
+            if self._system is None:
+                raise self.no_answer(output)
+        return self._system
+
+    async def install(self, package: Package, *, keep_all: bool = False) -> str:
+        """Unpack a release beside those that are there, if need be, and return its name.
+
+        With `keep_all` it keeps the archives for all processors, to install any other machine.
+        """
+        system = await self.survey()
         try:
-            outcome = json.loads(output.splitlines()[-1])
-        except (IndexError, ValueError):
-            raise self._no_answer(complaint.decode(errors="replace").strip()[-1000:]) from None
-        if "failed" in outcome:
-            problem, cure = outcome["failed"]
-            raise HoldfastError(problem, place=self.place, cure=cure)
-        result: R = outcome["result"]
-        return result
+            archive = unpacking.archive_for(system, package)
+            if (release := archive.release) not in system.releases:
+                unpacking.require_means(system, archive.size * unpacking.GROWTH)
+                warn(f"{self.place}: unpacking {RELEASES / release}, which starts nothing", "")
+                await self._upload(archive, unpacking.unpack_command(archive))
+                system.room -= archive.size * unpacking.GROWTH
+                system.releases[release] = {archive.path.name}
+            for other in package.archives.values() if keep_all else ():
+                if other.path.name not in system.releases[release]:
+                    unpacking.require_means(system, other.size)
+                    await self._upload(other, unpacking.keep_command(other, release))
+                    system.releases[release].add(other.path.name)
+        except Failed as error:
+            raise error.at(self.place) from error
+        return release
+
+    async def _upload(self, archive: Archive, command: str) -> None:
+        cure = "correct that, and run the command again"
+        try:
+            with archive.path.open("rb") as file:
+                code, output = await self._ssh(self._command("sh", "-c", command), file)
+        except OSError as error:
+            raise Failed(f"{archive.path} cannot be read: {error.strerror}", cure) from error
+        if code == 255:  # of ssh itself
+            raise self.no_answer(output)
+        if code:
+            raise Failed(f"{archive.path.name} is not installed: {output.strip()[-1000:]}", cure)
 
     async def shell(self, script: str) -> tuple[bool, str]:
-        """Whether a script for `sh` has failed, and its output. It needs no Python there."""
+        """Return whether a script for `sh` has failed, and its output. It needs no release."""
         request = f"PATH=$PATH:/usr/sbin:/sbin\n({script}\n) </dev/null 2>&1 && printf '\\0'\n"
-        output, complaint = await self._ssh(self._command(f"{self._sudo}sh"), [request.encode()])
-        said = (output.removesuffix(b"\0") + complaint).decode(errors="replace")
-        return not output.endswith(b"\0"), said
+        _, output = await self._ssh(self._command("sh"), request.encode())
+        return "\0" not in output, output.replace("\0", "")
+
+    def no_answer(self, reason: str) -> NoAnswer:
+        """Return the error for a machine that does not answer."""
+        login = shlex.join(["ssh", f"{self.user}@{self.address}", *self._sudo, "true"])
+        problem = f"no answer over ssh: {reason.strip()[-1000:]}"
+        return NoAnswer(problem, place=self.place, cure=f"`{login}` must work without a prompt")
 
     @property
-    def _sudo(self) -> str:
-        return "" if self.user == "root" else "sudo -n "
+    def _sudo(self) -> tuple[str, ...]:
+        return () if self.user == "root" else ("sudo", "-n")
 
-    @property
-    def _python(self) -> str:
-        return f"{self._sudo}python3"
-
-    @property
-    def argv(self) -> tuple[str, ...]:
-        """The command that runs a Python program there, given as the first line of its input."""
-        arguments = (_CHOOSER, _LOADER, json.dumps({"failed": _TOO_OLD}))
-        return self._command(f"{self._python} -I -c {shlex.join(arguments)}")
-
-    def _command(self, command: str) -> tuple[str, ...]:
+    def _command(self, *words: str) -> tuple[str, ...]:
+        command = shlex.join([*self._sudo, *words])
         return ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
 
-    @property
-    def cure(self) -> str:
-        """For a machine that does not answer."""
-        return f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
-
-    async def _ssh(self, argv: tuple[str, ...], request: Iterable[bytes]) -> tuple[bytes, bytes]:
+    async def _ssh(self, argv: tuple[str, ...], given: bytes | BinaryIO) -> tuple[int, str]:
         pipe = asyncio.subprocess.PIPE
+        stdin, request = (pipe, given) if isinstance(given, bytes) else (given, None)
         try:
-            ssh = await asyncio.create_subprocess_exec(*argv, stdin=pipe, stdout=pipe, stderr=pipe)
+            ssh = await asyncio.create_subprocess_exec(*argv, stdin=stdin, stdout=pipe, stderr=pipe)
         except OSError as error:
-            raise self._no_answer(str(error)) from error
+            raise self.no_answer(str(error)) from error
         try:
-            return await asyncio.wait_for(_exchange(ssh, request), WITHIN)
+            output, complaint = await asyncio.wait_for(ssh.communicate(request), WITHIN)
         except TimeoutError:
-            raise self._no_answer(f"none within {WITHIN:.0f} s") from None
+            raise self.no_answer(f"none within {WITHIN:.0f} s") from None
         finally:
             with contextlib.suppress(ProcessLookupError):
                 ssh.kill()
-            await ssh.wait()
-
-    def _no_answer(self, why: str) -> NoAnswer:
-        if _NO_PYTHON.search(why):
-            return NoAnswer(_TOO_OLD[0], place=self.place, cure=_TOO_OLD[1])
-        return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=self.cure)
+            code = await ssh.wait()
+        return code, (output + complaint).decode(errors="replace")
 
 
-def _as_line(path: Path) -> Iterator[bytes]:
-    """Yield a file as one line of base64, piece by piece. Raises HoldfastError."""
-    try:
-        with path.open("rb") as file:
-            while piece := file.read(_PIECE):
-                yield base64.b64encode(piece)
-    except OSError as error:
-        cure = "put the file back, and run the command again"
-        problem = f"cannot be read: {error.strerror}"
-        raise HoldfastError(problem, place=str(path), cure=cure) from error
-    yield b"\n"
-
-
-async def _exchange(
-    ssh: asyncio.subprocess.Process, request: Iterable[bytes]
-) -> tuple[bytes, bytes]:
-    """Write the request no faster than it is read, and return the output and the complaints."""
-    stdin, stdout, stderr = ssh.stdin, ssh.stdout, ssh.stderr
-    assert stdin is not None
-    assert stdout is not None
-    assert stderr is not None
-    stdin.transport.set_write_buffer_limits(0)  # nothing stays behind if the request breaks off
-
-    async def write() -> None:
-        # A step that has failed, or has nothing to do, does not read the rest.
-        with contextlib.suppress(ConnectionError), contextlib.closing(stdin):
-            for piece in request:
-                stdin.write(piece)
-                await stdin.drain()
-        with contextlib.suppress(ConnectionError):  # Python 3.11 logs an error that nobody takes
-            await stdin.wait_closed()
-
-    output, complaint, _ = await asyncio.gather(stdout.read(), stderr.read(), write())
-    await ssh.wait()
-    return output, complaint
+def _is_unpacked(package: Package, system: unpacking.System) -> bool:
+    return any(archive.release in system.releases for archive in package.archives.values())

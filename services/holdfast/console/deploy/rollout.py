@@ -34,10 +34,10 @@ class Rollout:
     """Use `begin`. Every method raises HoldfastError."""
 
     def __init__(
-        self, home: Home, options: Options, reason: str, stack: AsyncExitStack, package: Path | None
+        self, home: Home, options: Options, reason: str, stack: AsyncExitStack, kept: str
     ) -> None:
         self.home, self.options, self._reason, self._stack = home, options, reason, stack
-        self.driver = driver_for(home, package)
+        self.driver = driver_for(home, kept)
         self.steps = self.driver.steps
         self.text = home.text()
         """The cluster file that the places are to have."""
@@ -45,9 +45,8 @@ class Rollout:
         self.changed = False
         self._running: Running | None = None
         self._equipped: set[str] = set()
-        self._extends: dict[str, bool] = {}
         self.base: int | None = None
-        """The last configuration that `text` rests on; None: the leader's version knows none."""
+        """The last configuration that `text` rests on; None until `in_use` has asked."""
         self._fallen_back = False
         """Some place lives from its own file, although a configuration was applied."""
 
@@ -73,12 +72,6 @@ class Rollout:
         """The cluster file in use, which may have groups that the folder's lacks. Verified."""
         cluster = await self.cluster()
         status, verifier = await cluster.status(), cluster.verifier()
-        if not status.configuration and status.leader in self.home.admitted(parsed(self.text)):
-            with suppress(NoAnswer):  # the folder may still name a replaced witness
-                leader = await self.inspect(status.leader)
-                # Such a version is also too old to tell its configuration.
-                if not await self._extend_leases([leader]):
-                    return await self._leaders_file(leader)
         known = await verifier.examine()
         self.base = known.latest
         self._fallen_back = bool(known.latest) and not all(
@@ -95,14 +88,6 @@ class Rollout:
                 copies.note_seen(self.home.path, known.text)
                 known = await verifier.examine()
         return machine.as_text(trusted(known).text)
-
-    async def _leaders_file(self, leader: Place) -> str:
-        text: str = leader.found["text"]
-        if not await self._hosts_agree(parsed(self.text), parsed(text)):
-            problem = "has a cluster file that neither the hosts nor this folder have"
-            cure = f"put the file that you want into {self.home.path}, and on every place"
-            raise HoldfastError(problem, place=leader.name, cure=cure)
-        return text
 
     async def _hosts_agree(self, base: ClusterFile, unsigned: ClusterFile) -> bool:
         """Whether the hosts' own files, read over ssh, have what `unsigned` changes in `base`."""
@@ -169,13 +154,10 @@ class Rollout:
             if machine.WORKLOADS in place.stale and not (upgrade and self.options.move):
                 place.stale.remove(machine.WORKLOADS)
 
-        await side_by_side(self.driver.require(place, upgrade=upgrade) for place in self.places)
         # A command that is resumed meets this text on some places, and nobody has signed it.
         copies.note_seen(self.home.path, machine.as_bytes(self.text))
         await on_each(self._reason, "preparing", one, self.places)
-        if await key_rollout.allow_version(self.home, self.steps, self.places):
-            key_list.record(self.home.path)
-            await on_each(self._reason, "preparing", one, self.places)
+        self.home.source.remember()
         self.changed |= any(one.stale for one in self.places)
         if running:
             await self.permit()
@@ -193,7 +175,7 @@ class Rollout:
     async def permit(self) -> None:
         """Refuses if the restarts would endanger the majority or a group."""
         cluster, wanted = await self.cluster(), parsed(self.text)
-        restarts = await self._restarts()
+        restarts = self._restarts()
         away = wanted.places().keys() - {one.name for one in self.places}
         for found in majority_at_risk(wanted, [one.place for one in restarts], away):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
@@ -202,22 +184,16 @@ class Rollout:
             await cluster.require_votes([one.name for one in self.places if one.runs])
         await self._require_unchanged()
 
-    async def _restarts(self) -> list[Restart]:
+    def _restarts(self) -> list[Restart]:
         found = []
         for place in (one for one in self.places if one.runs and one.stale):
             new, old = parsed(self.text), parsed(place.found["text"])
             hosts = [one.nodes[place.name] for one in (new, old) if place.name in one.nodes]
-            stays = hosts and not self.options.move  # else no group is there to be at risk
             votes = [place.name in one.cluster.all_voters() for one in (new, old)]
             restart = Restart(
                 place=place.name,
                 services=place.stale,
                 empties=self.options.move,
-                keeps_children=not stays
-                or await place.remote.run(
-                    self.steps.keeps_workloads, place.files, place.environment
-                ),
-                extends_leases=not stays or await self._extend_leases(self.places),
                 watchdog=any(one.watchdog for one in hosts),
                 votes_gained=votes[0] - votes[1],
             )
@@ -227,17 +203,6 @@ class Rollout:
     async def _require_unchanged(self) -> None:
         if self.base is not None:
             require_unchanged((await (await self.cluster()).status()).configuration, self.base)
-
-    async def _extend_leases(self, places: list[Place]) -> bool:
-        """Whether all their versions can, the old and the new."""
-        for place in places:
-            for path in {place.environment, place.found["environment"]} - {""}:
-                key = self.driver.version(place, path)
-                if key not in self._extends:
-                    self._extends[key] = await place.remote.run(self.steps.extends_leases, path)
-                if not self._extends[key]:
-                    return False
-        return True
 
     async def change(self, *, advises: bool = True) -> None:
         """Start the places that are missing, and restart the others one at a time."""
@@ -256,9 +221,7 @@ class Rollout:
         await self._restart_all([one for one in self.places if one not in late])
         await self.start(late)
         cluster.absent -= {one.name for one in late}
-        blank = [one.name for one in missing if not one.found["environment"]]
-        repaired = [one.name for one in missing if one.found.get("broken")]
-        lost = lost_copies(wanted, set(blank) - set(repaired))
+        lost = lost_copies(wanted, [one.name for one in missing if not one.found["text"]])
         cluster.ignored = degraded | {volume_entity(volume) for volume, _ in lost}
         for volume, node in lost if advises else ():
             report(
@@ -273,7 +236,7 @@ class Rollout:
         Unless it `concludes`, the caller prints what is still wrong after its own last lines.
         """
         key_rollout.shut_out_former_places(self.home, parsed(self.text))
-        outdated = await self.install_keys(self.places)
+        await self.install_keys(self.places)
         await on_each(
             self._reason,
             "waiting for",
@@ -288,24 +251,20 @@ class Rollout:
                 self.base = await cluster.store_configuration(self.text, self.base)
             if (await cluster.status()).configuration > self.base:
                 self.text = await self.in_use()  # the folder gets what was applied meanwhile
-        if not outdated and await retired.settle(self.home.which.find()):
+        if await retired.settle(self.home.which.find()):
             await self.install_keys(self.places)
-        key_rollout.warn_of_versions(self.home, outdated)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
         if concludes:
             await cluster.conclude()
 
-    async def install_keys(self, places: list[Place]) -> list[str]:
-        """After a change in the key folder. Returns those whose version ignores the list."""
+    async def install_keys(self, places: list[Place]) -> None:
+        """Bring a change in the key folder to these places."""
         key_list.record(self.home.path)
         for place in self.places:
             place.files = self.home.bundle(self.text, place.name)
-        used = await side_by_side(
-            one.remote.run(self.steps.install_keys, one.files) for one in places
-        )
-        return [one.name for one, uses in zip(places, used, strict=True) if not uses]
+        await side_by_side(one.remote.run(self.steps.install_keys, one.files) for one in places)
 
     async def _refuse_duplicates(self, missing: list[Place]) -> None:
         status = await (await self.cluster()).status()
@@ -332,7 +291,7 @@ class Rollout:
             )
             await self._require_unchanged()
 
-        await cluster.roll(wanted, await self._restarts(), self._restart, before_each)
+        await cluster.roll(wanted, self._restarts(), self._restart, before_each)
 
     async def _restart(self, name: str, services: list[str]) -> None:
         """Goes back only if they do not start: later trouble may need this place's vote."""
@@ -363,11 +322,15 @@ class Rollout:
 
 @asynccontextmanager
 async def begin(
-    options: Options, reason: str, package: Path | None = None
+    options: Options, reason: str, package: Path | None = None, kept: str = ""
 ) -> AsyncIterator[Rollout]:
-    """`reason` is for the record, `package` for places that need software. Raises HoldfastError."""
+    """`reason` is for the record, and `package` for places that need software.
+
+    `kept` is a version that the machines still have, for an upgrade. Raises HoldfastError.
+    """
     async with AsyncExitStack() as stack:
-        yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack, package)
+        home = Home(stack.enter_context(locked(options.state)).path, package)
+        yield Rollout(home, options, reason, stack, kept)
 
 
 def _not_fallen_back(

@@ -1,16 +1,14 @@
 """What the steps of both kinds of installation share: `installer.py` and `containers.py`.
 
 Steps run on the place, as root, and every one can be repeated. `holdfast join` imports them; the
-other commands send them over ssh, to machines that have no Holdfast yet or another version. So
-these files import only the standard library and what `remote.py` sends with them, and call the
-installed version through its command line.
+other commands run them over ssh, in a release of their own version. The place's services may run
+another version, so a step calls that through its command line.
 """
 
 import contextlib
 import http.client
 import json
 import socket
-import sys
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -26,14 +24,12 @@ from holdfast.console.deploy.machine import (
     STEP_WITHIN,
     Failed,
     last_beat,
-    session,
     write_file,
 )
 from holdfast.local.machine import is_virtual
+from holdfast.rescue.mark import MARK, SUPERSEDED
 
 Files = dict[str, str]
-MARK, SUPERSEDED = "rescue.json", "failover_decider/superseded.json"
-"""As in `holdfast.rescue.mark`, which is not sent with the steps."""
 
 
 class Manifest(TypedDict):
@@ -53,20 +49,18 @@ class Manifest(TypedDict):
 
 
 class Found(TypedDict):
-    """What a machine has: its cluster file, its Python environment, and the services that run.
+    """What a machine has: its cluster file, its environment, and the services that run.
 
-    An environment that does not start, as after a change of Python, is only in `broken`. One that
-    starts, but not with the system's `python`, is also in `other_python`.
+    The environment is a release's folder or an image. It is empty if the release does not start.
     """
 
     text: str
     environment: str
     running: list[str]
-    releases: list[str]
-    broken: NotRequired[list[str]]
-    python: NotRequired[str]
-    processor: NotRequired[str]
-    other_python: NotRequired[list[str]]
+    version: NotRequired[str]
+    """The version in the environment. An image's name tells none."""
+    kept: NotRequired[dict[str, str]]
+    """By version, the environments that the machine has."""
     left: NotRequired[bool]
 
 
@@ -123,7 +117,7 @@ def judge_fencing(output: str, state: Path, agent_cure: str) -> None:
         raise Failed(f"{agent} is missing", agent_cure)
 
 
-def unpack(files: Files, folder: Path, bus_group: int = 0) -> None:
+def unpack(files: Files, folder: Path, bus_group: int | None = None) -> None:
     """Write a bundle's files, except its manifest and its units."""
     for name, text in files.items():
         if name in ("secrets/ca.pem", "secrets/server.pem", "secrets/server.key"):
@@ -151,15 +145,3 @@ def bus_is_well(manifest: Manifest) -> bool:
         link.request("GET", "/healthz")
         return link.getresponse().status == http.HTTPStatus.OK
     return False
-
-
-def serve() -> None:
-    """Run the step that the next line of standard input names, and print its outcome last."""
-    module, name, arguments, options = json.loads(sys.stdin.readline())
-    step: Callable[..., object] = getattr(sys.modules[module], name)
-    try:
-        with session():
-            outcome = {"result": step(*arguments, **options)}
-    except Failed as error:
-        outcome = {"failed": error.args}
-    sys.stdout.write(f"\n{json.dumps(outcome)}\n")

@@ -37,10 +37,8 @@ async def halt(rollout: Rollout, plan: Plan, machines: Machines) -> Plan:
     cluster = parsed(rollout.text)
     await rollout.survey(rebuilds=True)
     await require_open(cluster, rollout.places)
-    # The deciders of earlier versions would wait for a voter that has no machine.
     absent = [name for name in cluster.cluster.all_voters() if name in plan.absent]
-    earlier = not all(one.found["knows_rescue"] for one in machines.survivors.values())
-    await rollout.prepare(upgrade=earlier or bool(absent), running=False)
+    await rollout.prepare(running=False)
     told, halted = _notices(cluster, machines), dict[str, Survivor]()
     plan = replace(plan, running=sources.running(cluster, machines.survivors))
 

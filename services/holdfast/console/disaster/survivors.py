@@ -13,6 +13,7 @@ from holdfast.client.connection import DECIDER
 from holdfast.config.light_witness import LightWitness
 from holdfast.config.model import ClusterFile
 from holdfast.console.deploy import disaster_steps
+from holdfast.console.deploy.archives import Source
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import side_by_side
 from holdfast.console.deploy.machine import CLUSTER, ETC, as_bytes
@@ -119,21 +120,22 @@ class Machines:
 
 
 async def look_at(remote: Remote) -> Survivor | None:
-    """None for a blank machine, which may have no Python yet. Raises NoAnswer, HoldfastError."""
+    """None for a blank machine, which stays as it is. Raises NoAnswer, HoldfastError."""
     failed, said = await remote.shell(f"if [ -d {ETC} ]; then echo holdfast=installed; fi")
     if failed:
-        cure = f"`ssh {remote.user}@{remote.address} true` must work without a prompt"
-        raise NoAnswer(f"no answer over ssh: {said.strip()[-500:]}", place=remote.place, cure=cure)
+        raise remote.no_answer(said)
     found = await remote.run(disaster_steps.survey) if "holdfast=installed" in said else None
     return Survivor(found) if found and found["place"] else None
 
 
-async def look_for(cluster: ClusterFile, place: str, user: str) -> Survivor | None:
+async def look_for(
+    cluster: ClusterFile, place: str, user: str, software: Source
+) -> Survivor | None:
     """The same at the address of a place. Refuses a machine that is another place."""
     if LightWitness.of(cluster, place):
         return None
     address = cluster.places()[place].address
-    found = await look_at(Remote(place, address, user))
+    found = await look_at(Remote(place, address, user, source=software))
     if found is not None:
         name = parsed(found.text()).cluster.name
         if (found.place, name) != (place, cluster.cluster.name):
@@ -142,7 +144,7 @@ async def look_for(cluster: ClusterFile, place: str, user: str) -> Survivor | No
     return found
 
 
-async def find(cluster: ClusterFile, user: str) -> Machines:
+async def find(cluster: ClusterFile, user: str, software: Source) -> Machines:
     """Refuses a machine that is on and lets no ssh in, since it may run groups.
 
     A light witness is absent: a rebuild must not wait for a person while the groups are stopped.
@@ -152,7 +154,7 @@ async def find(cluster: ClusterFile, user: str) -> Machines:
     async def look(name: str) -> None:
         place = cluster.places()[name]
         try:
-            found[name] = await look_for(cluster, name, user)
+            found[name] = await look_for(cluster, name, user, software)
         except NoAnswer:
             for port in (SSH_PORT, place.bus.client_port):
                 if await sighting.listens(place.all_addresses(), port):

@@ -106,8 +106,9 @@ async def _examine(asker: Asker, place: str) -> Examined | Unexamined:
 
 async def _examine_here(access: Access, cluster: ClusterFile) -> Examined:
     plan = examination.plan(cluster, access.place, str(access.states[access.place]))
-    async with gatherer.started(access.place, "") as running:
-        return Examined(facts=await running.gather(plan), clock=clocks.OWN)
+    async with gatherer.started(access.place) as running:
+        facts = await running.run(gatherer.STEP_WITHIN, gatherer.gather, plan)
+        return Examined(facts=facts, clock=clocks.OWN)
 
 
 async def _is_alive(

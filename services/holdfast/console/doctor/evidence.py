@@ -79,5 +79,3 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """Which keys only one machine has, each with its cure; None if that cannot be told here."""
     for_containers: bool = False
     """The machines were reached over ssh, and `holdfast init` made bundles for Compose."""
-    packaged: bool = False
-    """This command is that of the deb or rpm, whose `deploy` gives a blank machine its Python."""

@@ -1,9 +1,10 @@
-"""Collects the evidence about machines over ssh, whether or not Holdfast is installed there."""
+"""Collects the evidence about machines over ssh, whether or not Holdfast is installed there.
+
+A machine without a release of this version gets one, which is all that changes there.
+"""
 
 import asyncio
 import contextlib
-import inspect
-import json
 import os
 import re
 from collections.abc import Awaitable, Callable, Collection
@@ -16,7 +17,7 @@ from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from holdfast.config.model import Bus
 from holdfast.console.config.validation import judge
-from holdfast.console.deploy import prerequisites
+from holdfast.console.deploy.archives import Source
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import CLUSTER
 from holdfast.console.deploy.ports import OverSsh
@@ -24,8 +25,9 @@ from holdfast.console.deploy.remote import Remote
 from holdfast.console.doctor.collecting import compare_clock
 from holdfast.console.doctor.evidence import Evidence, Examined, Unexamined
 from holdfast.errors import HoldfastError
-from holdfast.local import facts, gatherer
+from holdfast.local import gatherer
 from holdfast.local.facts import Endpoint, Plan
+from holdfast.local.step_runner import Runner
 
 ALL, MOST_HOSTS = "all", 30
 LOGIN_WITHIN = 45.0
@@ -40,7 +42,7 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
     home = Home(state_folder(which.state))
     cluster = _cluster_file(which, home)
     settings = home.settings()
-    remotes = remotes_of(hosts, cluster, settings.ssh_user)
+    remotes = remotes_of(hosts, cluster, settings.ssh_user, home.source)
     async with contextlib.AsyncExitStack() as stack:
         visit = _Visit(cluster, remotes, stack)
         await visit.each(visit.open)
@@ -54,7 +56,6 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
         unexamined=visit.unexamined,
         closed=await search.find(OverSsh(reached), needs, reached),
         for_containers=settings.image is not None,
-        packaged=prerequisites.packaged(),
     )
 
 
@@ -63,7 +64,9 @@ def _cluster_file(which: Which, home: Home) -> ClusterFile | None:
     return load(file, new=True) if which.config or which.state or os.path.exists(file) else None
 
 
-def remotes_of(hosts: list[str], cluster: ClusterFile | None, user: str) -> dict[str, Remote]:
+def remotes_of(
+    hosts: list[str], cluster: ClusterFile | None, user: str, source: Source
+) -> dict[str, Remote]:
     """The machines that the values of `--host` name, by place or address. Raises HoldfastError."""
     places = {name: one.address for name, one in cluster.places().items()} if cluster else {}
     found: dict[str, Remote] = {}
@@ -80,7 +83,9 @@ def remotes_of(hosts: list[str], cluster: ClusterFile | None, user: str) -> dict
             cure = f"give one of {', '.join([*places, ALL])}, or an empty folder in HOLDFAST_HOME"
             cure = cure if places else "name each host, or give a cluster file with --config"
             raise HoldfastError("no cluster file has that", place=f"--host {host}", cure=cure)
-        found |= {name: Remote(name, at, given[1] or user) for name, at in meant.items()}
+        found |= {
+            name: Remote(name, at, given[1] or user, source=source) for name, at in meant.items()
+        }
     if len(found) > MOST_HOSTS:
         raise HoldfastError("too many", place="--host", cure=f"name at most {MOST_HOSTS}")
     return found
@@ -96,7 +101,7 @@ class _Visit:
         stack: contextlib.AsyncExitStack,
     ) -> None:
         self._cluster, self._remotes, self._stack = cluster, remotes, stack
-        self._gatherers: dict[str, gatherer.Gatherer] = {}
+        self._gatherers: dict[str, Runner] = {}
         self._held: dict[str, list[Endpoint]] = {}
         self.examined: dict[str, Examined] = {}
         light = [name for name in remotes if cluster and LightWitness.of(cluster, name)]
@@ -115,25 +120,28 @@ class _Visit:
 
     async def open(self, name: str) -> None:
         """Log in, and hold the ports of a blank machine open."""
-        remote, source = self._remotes[name], f"{json.dumps(inspect.getsource(facts))}\n"
-        starting = gatherer.started(name, remote.cure, remote.argv, source.encode())
+        starting = self._remotes[name].started(gatherer.PROGRAM)
         running = self._gatherers[name] = await self._stack.enter_async_context(starting)
-        await running.clock(LOGIN_WITHIN)
-        self._held[name] = await running.listen(self._plan(name, ()))
+        await running.run(LOGIN_WITHIN, gatherer.clock)
+        self._held[name] = await running.run(
+            gatherer.STEP_WITHIN, gatherer.listen, self._plan(name, ())
+        )
 
     async def examine(self, name: str) -> None:
         """Gather, and try the ports that the other machines have open."""
         running, blank = self._gatherers[name], [one for one, held in self._held.items() if held]
 
         async def read() -> list[float]:
-            return [await running.clock()]
+            return [await running.run(gatherer.STEP_WITHIN, gatherer.clock)]
 
         clock = await compare_clock(read)
         assert clock is not None
         plan = self._plan(name, blank)
         connect = [one for one in plan.connect if self._is_open(one)]
         self.examined[name] = Examined(
-            facts=await running.gather(replace(plan, connect=connect)),
+            facts=await running.run(
+                gatherer.STEP_WITHIN, gatherer.gather, replace(plan, connect=connect)
+            ),
             clock=clock,
             blank=name in blank,
             held=self._held[name],

@@ -31,9 +31,6 @@ def install(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict
     if not (system.systemd or evidence.for_containers):
         cure = "use a system with systemd, or make the bundles with `init --compose IMAGE`"
         problems.append(Verdict("warn", "systemd does not run here", cure))
-    elif not (system.venv or evidence.for_containers or evidence.packaged):
-        cure = "install Python's venv module (Debian: `apt-get install python3-venv`)"
-        problems.append(Verdict("fail", f"Python {system.python} cannot make an environment", cure))
     if system.leftovers:
         text = "it keeps votes and records of an earlier installation"
         problems.append(Verdict("fail", text, f"move {STATE} and {STORE} away"))

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from holdfast.client.trials import differing
-from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Verdict
+from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
 from holdfast.keys.clocks import CURE, HARM, OWN, TOO_FAR, Clock, usual
 from holdfast.local.facts import Endpoint
 
@@ -112,14 +112,6 @@ def versions(evidence: Evidence) -> Iterator[Verdict]:
         *_differs("the system", {name: one.release for name, one in hosts.items()}, alike),
         *_differs("the kernel", {name: one.kernel for name, one in hosts.items()}, alike),
     ]
-    for name, one in known.items():
-        if one.former_python is None and one.installed == "systemd":
-            problems.append(Verdict("skip", "its version does not tell its Python", UPGRADE, name))
-        elif one.former_python:
-            text = f"Holdfast runs on Python {one.former_python}, which the system may remove"
-            problems.append(
-                Verdict("warn", text, "`holdfast manual upgrading` has the steps", name)
-            )
     for group, tried in evidence.running.tried.items() if evidence.running else ():
         problems += [Verdict("warn", f"in {group}, {text}", alike) for text in differing(tried)]
     few = Verdict("skip", "fewer than two places were examined")

@@ -30,6 +30,7 @@ from holdfast.console.deploy.acceptance import Verifying
 from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.home import Home, exclusive
 from holdfast.console.deploy.key_steps import RELOAD_POLL, certificates_in, reload_bus
+from holdfast.console.deploy.light_remote import LightRemote
 from holdfast.console.deploy.machine import CLUSTER, Failed
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.provision import key_list
@@ -84,18 +85,13 @@ class Outcome:
     """Places that have the keys: their nats-server has loaded them, or will when it starts."""
     behind: dict[str, HoldfastError] = field(default_factory=dict)
     """The other places, each with the cause and its cure."""
-    outdated: list[str] = field(default_factory=list)
-    """Those of `done` whose version knows neither pins nor personal operators."""
 
     def report(self) -> int:
         """Name the places that are behind. Returns the exit code: 1 if there are any."""
         for place, error in self.behind.items():
             report(f"{place} still has the old keys: {error.problem}", style="yellow")
             report(f"cure: {error.cure}")
-        if self.outdated:
-            report(f"{', '.join(self.outdated)}: that version ignores the list", style="yellow")
-            report("cure: `holdfast upgrade`")
-        return 1 if self.behind or self.outdated else 0
+        return 1 if self.behind else 0
 
 
 def find(which: Which) -> KeyFolder:
@@ -156,8 +152,11 @@ async def _ask_over_ssh(folder: KeyFolder, places: list[str]) -> dict[str, Verif
 
     async def ask(place: str) -> None:
         with suppress(HoldfastError, TimeoutError):
-            async with asyncio.timeout(ASK_OVER_SSH):
-                found[place] = await acceptance.ask(home.remote(home.text(), place))
+            remote = home.remote(home.text(), place)
+            if not isinstance(remote, LightRemote):
+                await asyncio.wait_for(remote.survey(), ASK_OVER_SSH)
+                await remote.python()  # unpacking a release takes longer than a question
+            found[place] = await asyncio.wait_for(acceptance.ask(remote), ASK_OVER_SSH)
 
     if folder.setup == "deployed" and folder.tls:
         await asyncio.gather(*map(ask, places))
@@ -180,8 +179,7 @@ async def distribute(folder: KeyFolder, places: Iterable[str] | None = None) -> 
 
     async def one(place: str) -> None:
         try:
-            if not await bring(folder, place):
-                outcome.outdated.append(place)
+            await bring(folder, place)
             outcome.done.append(place)
         except HoldfastError as error:
             outcome.behind[place] = error
@@ -190,11 +188,11 @@ async def distribute(folder: KeyFolder, places: Iterable[str] | None = None) -> 
     return outcome
 
 
-async def _over_ssh(folder: KeyFolder, place: str) -> bool:
+async def _over_ssh(folder: KeyFolder, place: str) -> None:
     home = Home(folder.path)
-    text, steps = home.text(), driver_for(home, None).steps
+    text, steps = home.text(), driver_for(home).steps
     try:
-        return await home.remote(text, place).run(steps.install_keys, home.bundle(text, place))
+        await home.remote(text, place).run(steps.install_keys, home.bundle(text, place))
     except NoAnswer as error:
         error.cure = (
             f"when it is up, run `holdfast deploy`. Without ssh, copy {folder.path / place}.tar.gz "
@@ -203,12 +201,12 @@ async def _over_ssh(folder: KeyFolder, place: str) -> bool:
         raise
 
 
-async def _on_this_machine(folder: KeyFolder, place: str) -> bool:
+async def _on_this_machine(folder: KeyFolder, place: str) -> None:
     """The places of `holdfast up` read their folders in the key folder itself."""
     local = LocalCluster.of(folder.path.parent).place(place)
     bus = local.services().get(BUS) if await local.is_on() else None
     if bus is None:
-        return True  # it writes its configuration when it starts
+        return  # it writes its configuration when it starts
     configure_bus(folder.cluster, place, local.state, folder.path / place)
     if bus.pid:
         described = folder.cluster.places()[place]
@@ -220,11 +218,10 @@ async def _on_this_machine(folder: KeyFolder, place: str) -> bool:
         except ProcessLookupError:
             pass  # its successor reads the new files
         except Failed as error:
-            raise HoldfastError(error.args[0], place=place, cure=error.args[1]) from error
-    return True
+            raise error.at(place) from error
 
 
-async def _in_compose(folder: KeyFolder, place: str) -> bool:
+async def _in_compose(folder: KeyFolder, place: str) -> None:
     """No container may signal another. So the health check of each nats-server looks for the file
     `reload`, sends the signal, and leaves the server's report in `loaded`."""
     bus = Path(os.environ[BUS_FOLDERS], place)
@@ -238,7 +235,7 @@ async def _in_compose(folder: KeyFolder, place: str) -> bool:
             loaded = json.loads((bus / "loaded").read_bytes())["config_load_time"]
             (bus / "loaded").unlink()
             if datetime.fromisoformat(loaded) > written:
-                return True
+                return
             write(bus / "reload", "")
         await asyncio.sleep(RELOAD_POLL)
     raise HoldfastError(
@@ -248,7 +245,7 @@ async def _in_compose(folder: KeyFolder, place: str) -> bool:
     )
 
 
-async def _by_hand(folder: KeyFolder, place: str) -> bool:
+async def _by_hand(folder: KeyFolder, place: str) -> None:
     own = folder.path / place
     lists = [one for one in (*key_list.LISTS, SYSTEM_TOKEN) if (folder.path / one).exists()]
     what = f"the files of {own}" if own.is_dir() else f"{', '.join(lists)} of {folder.path}"

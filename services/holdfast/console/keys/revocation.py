@@ -127,8 +127,8 @@ async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
 async def _admit_over_ssh(
     folder: KeyFolder, place: str, package: Path | None, others: list[str]
 ) -> int:
-    home = Home(folder.path)
-    driver = driver_for(home, package)
+    home = Home(folder.path, package)
+    driver = driver_for(home)
     # On the place, an older file would count as an edit, and override the settings in use.
     in_use, _ = await _ask(folder)
     text = as_text(in_use.text) if in_use else home.text()
@@ -139,7 +139,7 @@ async def _admit_over_ssh(
     except NoAnswer:  # it is down, or is installed without ssh
         shutting_out.give_new_keys(folder.path, folder.cluster, place)
         return (await distribute(folder)).report()
-    # It may have missed an upgrade. The folder knows the cluster's image, but not its wheels.
+    # It may have missed an upgrade. The folder knows the cluster's image, but not its archive.
     upgrade = bool(package or home.settings().image)
     environment = await driver.provide(machine, upgrade=upgrade, host=place in folder.cluster.nodes)
     stale = await remote.run(steps.check, files, environment)

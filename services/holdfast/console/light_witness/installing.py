@@ -68,7 +68,7 @@ def install(folder: Path, files: Files, *, only_keys: bool = False) -> bool:
             bundle.save(folder / BUNDLE, files)
         return files != old
     except machine.Failed as error:
-        raise HoldfastError(error.args[0], place=place, cure=error.args[1]) from error
+        raise error.at(place) from error
     except OSError as error:
         raise writing.unwritable(folder, error) from error
     finally:

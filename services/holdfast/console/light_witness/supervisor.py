@@ -17,7 +17,7 @@ import msgspec
 from holdfast.config.examination import monitor_host
 from holdfast.config.light_witness import LightWitness
 from holdfast.console.deploy import bundle, key_steps
-from holdfast.console.deploy.machine import CLUSTER, MANIFEST, Failed, as_bytes, read_file
+from holdfast.console.deploy.machine import CLUSTER, MANIFEST, as_bytes, read_file
 from holdfast.console.deploy.steps import Files, manifest_of
 from holdfast.console.provision import files as writing
 from holdfast.console.sandbox import bus_health
@@ -114,7 +114,7 @@ class _Run:
                     self._seen = seen
                 self._publish(ready=await bus_health.healthy(member))
                 last_error = ""
-            except (HoldfastError, Failed, OSError) as error:
+            except (HoldfastError, OSError) as error:
                 if str(error) != last_error:
                     _say(last_error := str(error))
 

@@ -13,7 +13,6 @@ from holdfast.console.deploy.machine import Failed, read_file, run
 from holdfast.console.deploy.steps import Files
 from holdfast.console.light_witness.installing import install
 from holdfast.console.provision.files import folder, write
-from holdfast.errors import HoldfastError
 
 _UNIT = """\
 # Written by `holdfast join`, version {version}.
@@ -45,7 +44,7 @@ def join(witness: LightWitness, files: Files) -> bool:
         changed = install(Path.home() / FOLDERS / witness.name, files)
         return _start(witness.name) or changed
     except Failed as error:
-        raise HoldfastError(error.args[0], place=witness.place, cure=error.args[1]) from error
+        raise error.at(witness.place) from error
 
 
 def _require_fit(witness: LightWitness) -> None:

@@ -81,9 +81,10 @@ class Inspections:
         rt = self._rt
         plan = examination.plan(rt.cluster, rt.place, str(rt.home.state.absolute()))
         try:
-            async with gatherer.started(rt.place, "") as running:
+            async with gatherer.started(rt.place) as running:
                 self._examiner = running.process
-                facts, devices = await asyncio.gather(running.gather(plan), self._devices())
+                gathering = running.run(gatherer.STEP_WITHIN, gatherer.gather, plan)
+                facts, devices = await asyncio.gather(gathering, self._devices())
         except HoldfastError as error:
             return Refused(reason=error.problem)
         return FactsReply(facts=facts, devices=devices)

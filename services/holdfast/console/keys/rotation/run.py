@@ -135,10 +135,6 @@ class Run:
 
     async def _distribute(self, step: Step) -> None:
         outcome = await distribute(self._folder, [step.place] if step.place else None)
-        if outcome.outdated:
-            problem = "its version cannot take new keys while it runs"
-            cure = "run `holdfast upgrade`, and this command again"
-            raise HoldfastError(problem, place=", ".join(outcome.outdated), cure=cure)
         if outcome.behind:
             raise PlacesBehind(outcome.behind)
 
