@@ -1,9 +1,7 @@
 """Bundles, cluster files from flags, and what stops a rolling restart."""
 
 import json
-import os
 import random
-import shlex
 import shutil
 import subprocess
 import sys
@@ -16,12 +14,11 @@ from holdfast.client.findings import degradations
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.config import copies
-from holdfast.console.deploy import bundle, cluster_file, installer, releases, remote, wheels
-from holdfast.console.deploy.bundle import read_package
-from holdfast.console.deploy.drivers import driver_for, side_by_side
+from holdfast.console.deploy import bundle, cluster_file
+from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.flags import Fencing
 from holdfast.console.deploy.home import Home, locked
-from holdfast.console.deploy.machine import Failed, as_text
+from holdfast.console.deploy.machine import as_text
 from holdfast.console.deploy.preflight import (
     disturbed,
     health_problems,
@@ -35,7 +32,6 @@ from holdfast.lease.voter import NO_MEMORY
 from holdfast.structs import replace
 from holdfast.wire import MarkStatus
 from holdfast.wire.pulses import WatchdogReport
-from tests.support.disk_room import only_reserve_left
 from tests.support.documents import DOCS
 from tests.support.signals import signal
 from tests.unit.console.test_commands import GROUP, NODE, REPLY
@@ -189,8 +185,6 @@ def test_one_command_at_a_time_changes_a_cluster(init, tmp_path):
         pass
 
 
-
-
 @pytest.mark.parametrize(
     ("old", "new", "refused"),
     [
@@ -280,14 +274,6 @@ def test_a_group_that_was_started_anew_was_disturbed():
 def test_a_group_that_was_down_may_be_started_anew(reported, found):
     before = replace(REPLY, groups=[replace(GROUP, reported=reported)])
     assert disturbed(before, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == found
-
-
-
-
-
-
-
-
 
 
 @pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")

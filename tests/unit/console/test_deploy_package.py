@@ -35,7 +35,10 @@ PYTHON = f'#!/bin/sh\nexec {sys.executable} "$@"\n'
 def opt(tmp_path, monkeypatch):
     """The folder of the releases, which does not exist yet."""
     (tools := tmp_path / "tools").mkdir()
-    for name, line in (("ssh", 'for last; do :; done; exec sh -c "$last"'), ("systemd-run", "false")):
+    for name, line in (
+        ("ssh", 'for last; do :; done; exec sh -c "$last"'),
+        ("systemd-run", "false"),
+    ):
         (tools / name).write_text(f"#!/bin/sh\n{line}\n")
         (tools / name).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
@@ -194,7 +197,9 @@ async def test_a_package_of_another_version_than_the_command_is_not_used(tmp_pat
 def test_the_way_back_outlives_any_number_of_builds(opt):
     made = [opt / f"{number}-{age}" for age, number in enumerate(["1.1.0"] * 2 + ["2.0.0"] * 4)]
     for age, release in enumerate(made):
-        (release / f"lib/python3.11/site-packages/holdfast-{release.name[:5]}.dist-info").mkdir(parents=True)
+        (release / f"lib/python3.11/site-packages/holdfast-{release.name[:5]}.dist-info").mkdir(
+            parents=True
+        )
         (release / "bin").mkdir()
         (release / "bin/python").symlink_to("/bin/true")
         (release / "complete").touch()
@@ -244,5 +249,3 @@ async def test_a_package_that_cannot_be_had_stops_no_other(tmp_path, monkeypatch
     (tmp_path / "cluster.toml").touch()
     await prerequisites.install(remote, WEB)
     assert not (tmp_path / "asked").exists(), "a place of a cluster gets no packages"
-
-

@@ -1,10 +1,8 @@
 """The doctor's checks. Facts about a machine are gathered from files in their real formats."""
 
-import ast
 import os
 import shutil
 import subprocess
-import sys
 import time
 from importlib import resources
 from pathlib import Path
@@ -18,14 +16,14 @@ from holdfast.config import ClusterFile, examination, machines
 from holdfast.config.load import understood
 from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
+from holdfast.console.deploy.archives import Source
 from holdfast.console.doctor import checks, machine_checks
 from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Evidence, Examined, Running
-from holdfast.console.deploy.archives import Source
 from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
 from holdfast.keys.clocks import Clock
-from holdfast.local import facts, knocks
+from holdfast.local import facts
 from holdfast.local.facts import Facts, Plan, System
 from holdfast.local.reboot import RebootCheck
 from holdfast.structs import replace
@@ -111,8 +109,6 @@ def test_the_way_of_each_mounted_volume_is_named():
         "pass alpha: data is mounted through nbd; ",
         "pass beta: data is mounted through FUSE; unless SELinux enforces",
     )
-
-
 
 
 def test_the_probe_of_a_disk_leaves_nothing_and_creates_no_folder(tmp_path):
@@ -294,8 +290,6 @@ def test_clocks_are_blamed_only_beyond_the_error_of_the_reading(clocks, expected
         lines("clocks", examined={n: place(*c) for n, c in zip(names, clocks, strict=False)}),
         expected,
     )
-
-
 
 
 def test_versions_that_differ(tmp_path):
