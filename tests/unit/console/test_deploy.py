@@ -92,12 +92,12 @@ def test_places_in_containers_are_upgraded_only_to_an_image_that_is_named(
 
 
 @pytest.mark.parametrize(
-    ("package", "said"), [("holdfast-1-py3-none-any.whl", "in containers"), ("a b", "no image")]
+    ("package", "said"), [("holdfast-1-py3-none-any.whl", "wheels"), ("a b", "no image")]
 )
-def test_places_in_containers_take_an_image_only(init, tmp_path, package, said):
+def test_places_in_containers_take_no_wheels_and_no_odd_image(init, tmp_path, package, said):
     init(f"{PLACES} --watchdog --compose holdfast:1")
     with pytest.raises(HoldfastError, match=said):
-        driver_for(Home(tmp_path), Path(package))
+        driver_for(Home(tmp_path, Path(package)))
 
 
 def test_a_second_init_changes_nothing(init, tmp_path):

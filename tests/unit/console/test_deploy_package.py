@@ -84,10 +84,11 @@ async def test_a_step_brings_its_release_and_a_later_command_needs_no_archive(tm
         assert names(opt) == [archives.read(archive).archives[HERE].release]
 
 
-async def test_all_machines_that_lack_a_release_are_named(opt):
+async def test_all_machines_that_lack_a_release_are_named(tmp_path, opt):
+    old = await provide(Source(pack(tmp_path / "old", "1.1.0")))
     with pytest.raises(NoRelease) as error:
         await side_by_side(machine(Source(), name).python() for name in ("alpha", "beta"))
-    assert (error.value.place, opt.exists()) == ("alpha, beta", False)
+    assert (error.value.place, names(opt)) == ("alpha, beta", [old.name])
 
 
 async def test_a_host_keeps_all_archives_and_installs_others_from_them(tmp_path, monkeypatch):

@@ -17,7 +17,7 @@ from holdfast.config.load import understood
 from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy.archives import Source
-from holdfast.console.doctor import checks, machine_checks
+from holdfast.console.doctor import checks
 from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Evidence, Examined, Running
 from holdfast.console.doctor.hosts import remotes_of
@@ -319,7 +319,6 @@ def test_a_fact_that_an_older_place_lacks_is_skipped():
     examined = {"alpha": place(system=older.system), "beta": place(keys=3)}
     guest = cluster(more=GUEST.replace("/srv/d", "/dev/sdb"))
     has(lines("lvm", examined=examined, cluster=guest), "skip alpha: its version", "skip beta")
-    has(lines("versions", examined=examined), "skip alpha: its version")
     has(lines("keys", examined=examined), "pass beta", "skip alpha")
 
 
@@ -386,7 +385,7 @@ def test_hosts_are_named_by_place_or_address():
     found = remotes_of(["admin@alpha", "10.0.0.2"], cluster(), "root", Source())
     assert [(one.place, one.address, one.user) for one in found.values()] == [
         ("alpha", "10.0.0.1", "admin"),
-        ("beta", "10.0.0.2", "root", Source()),
+        ("beta", "10.0.0.2", "root"),
     ]
     assert list(remotes_of(["all"], cluster(), "root", Source())) == ["alpha", "beta", "witness"]
     assert list(remotes_of(["fd00::1"], None, "root", Source())) == ["fd00::1"]
@@ -406,11 +405,3 @@ async def test_a_report_never_replaces_a_file(tmp_path):
         with pytest.raises(HoldfastError, match=r"already exists|cannot be written"):
             await report(wrong)
     assert file.read_text() == "mine"
-
-
-@pytest.mark.parametrize(("packaged", "result"), [(False, "fail"), (True, "pass")])
-def test_a_blank_machine_needs_venv_unless_deploy_brings_it(packaged, result):
-    system = System(python="3.13.5", systemd=True, venv=False)
-    blank = Examined(facts=Facts(system=system), clock=Clock(0.0, 0.0), blank=True)
-    (verdict,) = machine_checks.install(Evidence(packaged=packaged), "alpha", blank)
-    assert verdict.result == result

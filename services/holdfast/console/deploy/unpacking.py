@@ -21,7 +21,8 @@ LEAST_GLIBC = [2, 34]
 GROWTH = 5
 """A release, with the archive that it keeps, takes at most so many times the archive's size."""
 _TOOLS = ("tar", "gzip", "sha256sum", "flock")
-_RELEASE = re.compile(r"\d[\w.+]*-[0-9a-f]{12}", re.ASCII)
+_RELEASE = re.compile(r"(?![01]\.)\d[\w.+]*-[0-9a-f]{12}", re.ASCII)
+"""An environment of 1.1.0 has a name of the same form, but runs no steps."""
 _STARTS = "bin/python -IBc 'import holdfast'"
 # `nice` counts only within a control group, and a login's group may take as much of the processor
 # as all services together. So the work gets a group of its own where systemd can make one.
@@ -54,7 +55,7 @@ echo "processor: $(uname -m) $(getconf LONG_BIT)"
 echo "glibc: $(getconf GNU_LIBC_VERSION 2>/dev/null)"
 for tool in {" ".join(_TOOLS)}; do command -v $tool >/dev/null || echo "missing: $tool"; done
 for one in {RELEASES}/*; do
-    [ -e "$one/complete" ] && [ ! -e "$one/pyvenv.cfg" ] && "$one"/{_STARTS} 2>/dev/null &&
+    [ -e "$one/complete" ] && "$one"/{_STARTS} 2>/dev/null &&
         echo "release: ${{one##*/}}" $(ls "$one/{KEPT_ARCHIVES}" 2>/dev/null)
 done
 for disk in {RELEASES} {RELEASES.parent} /; do [ -d $disk ] && break; done
