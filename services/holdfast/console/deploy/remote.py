@@ -19,7 +19,7 @@ from holdfast.console.deploy.machine import INSTALL_WITHIN, RELEASES, STEP_WITHI
 from holdfast.errors import HoldfastError, Repair
 from holdfast.local import step_runner
 
-WITHIN = INSTALL_WITHIN + 3 * STEP_WITHIN
+WITHIN, SURVEY_WITHIN = INSTALL_WITHIN + 3 * STEP_WITHIN, STEP_WITHIN
 INSTALLER = "holdfast.console.deploy"
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
 P = ParamSpec("P")
@@ -77,7 +77,11 @@ class Remote:
     async def survey(self) -> unpacking.System:
         """Return what the machine offers to a release. It is asked only once."""
         if self._system is None:
-            failed, output = await self.shell(unpacking.survey_script())
+            try:
+                async with asyncio.timeout(SURVEY_WITHIN):
+                    failed, output = await self.shell(unpacking.survey_script())
+            except TimeoutError:
+                failed, output = True, f"none within {SURVEY_WITHIN:.0f} s"
             with contextlib.suppress(ValueError):
                 self._system = None if failed else unpacking.parse_survey(output)
             if self._system is None:
