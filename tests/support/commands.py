@@ -47,17 +47,17 @@ OVER_SSH = """
 protect redis-server --local-data --yes
 unprotect redis-server --yes
 volume clients add backup
-witness add gamma={gamma} wheels
+witness add gamma={gamma} archives
 keys revoke gamma
 keys admit gamma
 witness remove gamma
-node add gamma={gamma} wheels --fence gamma={fence}
+node add gamma={gamma} archives --fence gamma={fence}
 node remove gamma
 """.strip().splitlines()
 
 ALREADY_SO_OVER_SSH = """
-deploy wheels
-upgrade wheels
+deploy archives
+upgrade archives
 voters set alpha beta witness
 witness replace witness={witness}
 """.strip().splitlines()

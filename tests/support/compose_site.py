@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.hosts.container import DebianContainer
 from tests.hosts.host import machines
 from tests.hosts.images import minimal
-from tests.support import lab
+from tests.support import lab, runtime
 from tests.support.containers import docker
 from tests.support.debian import DOCKER
 from tests.support.deployed_site import DeployedSite
@@ -97,6 +97,7 @@ def compose_site(
     with machines(folder, *names, kind=DockerHost) as hosts:
         docker("save", "--output", str(saved), *images, timeout=300)
         site = ComposeSite(folder, hosts, hosts[0].namespace)
+        site.desk.variables["HOLDFAST_ARCHIVE"] = str(runtime.archive())
         with lab.inside(hosts[0].namespace), site.in_use():
             site.on_each(set_up, hosts)
             saved.unlink()

@@ -17,6 +17,8 @@ WITHIN = 240.0
 class Workstation:
     def __init__(self, folder: Path, namespace: str) -> None:
         self.folder, self.home, self._namespace = folder, folder / "web", namespace
+        self.variables: dict[str, str] = {}
+        """Further variables for each command."""
         ssh_folder(folder)
 
     def run(self, command: str, *, code: int | None = 0) -> str:
@@ -26,6 +28,7 @@ class Workstation:
             "HOME": str(self.folder),
             "HOLDFAST_HOME": str(self.home),
             "COLUMNS": "200",
+            **self.variables,
         }
         log = self.folder / "session"
         with lab.inside(self._namespace), log.open("a+") as file:

@@ -30,7 +30,7 @@ SOCKET = str(FOLDER / "control")
 
 
 def obey(site, words: list[str]) -> tuple[int, str]:
-    from tests.system.apps import software
+    from tests.support import builds, runtime
 
     match words:
         case ["on", place, *script]:
@@ -47,8 +47,9 @@ def obey(site, words: list[str]) -> tuple[int, str]:
         case ["deploy"]:
             return 0, site.deploy()
         case ["upgrade"]:
-            software.wheels(site.folder / "wheels")
-            return 0, site.holdfast("upgrade wheels")
+            runtime.archive.cache_clear()
+            builds.put_archive(site.folder / "archives")
+            return 0, site.holdfast("upgrade archives")
         case ["python", file]:
             return _play(site, file)
         case ["logs"]:

@@ -62,7 +62,7 @@ class Disasters:
 
     def _install(self, place):
         """What the manual asks of a machine. Holdfast would add the tools, each time anew."""
-        place.install("python3-venv")
+        place.install("python3")  # for the test's own programs
         if place is not self.witness:
             tools = manual.packages(manual.command("applications.md", "apt-get install"))
             place.install(*self.database.packages, *tools, "nbd-client")

@@ -4,15 +4,14 @@ import json
 import re
 import shlex
 import shutil
-import zipfile
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from importlib.metadata import version
 from pathlib import Path
 
 from tests.hosts import power
 from tests.hosts.container import DebianContainer
 from tests.hosts.network import OBSERVER, OUT
+from tests.support.builds import NEXT, THIS, put_archive
 from tests.support.containers import docker
 from tests.support.deployed_site import DeployedSite
 from tests.support.documents import ROOT
@@ -21,34 +20,14 @@ from tests.system.apps import manual
 from tests.system.apps.site import Site
 
 USER, SECRET = "nas", "/root/switch"
-THIS, NEXT = version("holdfast"), f"{version('holdfast')}.post1"
 _ORDER = re.compile(r"(?:copy (\S+) to [^\n]*)?there:\n    ([^\n]+)\n")
 _GROUP = """
 [groups.page]
 nodes = {nodes}
 [groups.page.resources.server]
 kind = "process"
-command = ["/usr/bin/python3", "-m", "http.server", "8080", "--directory", "/usr/share"]
+command = ["/bin/sleep", "86400"]
 """
-
-
-def next_wheels(wheels: Path, target: Path) -> None:
-    """Copy a folder of wheels, and give Holdfast's the version NEXT."""
-    shutil.copytree(wheels, target)
-    own = next(target.glob("holdfast-*"))
-    old, new = f"holdfast-{THIS}", f"holdfast-{NEXT}"
-    with (
-        zipfile.ZipFile(own) as source,
-        zipfile.ZipFile(target / own.name.replace(old, new), "w") as copy,
-    ):
-        for entry in source.infolist():
-            content = source.read(entry)
-            if entry.filename.endswith(("/METADATA", "/RECORD")):
-                content = content.replace(f"Version: {THIS}".encode(), f"Version: {NEXT}".encode())
-                content = content.replace(old.encode(), new.encode())
-            entry.filename = entry.filename.replace(old, new)
-            copy.writestr(entry, content)
-    own.unlink()
 
 
 def save_images(target: Path) -> None:
@@ -69,8 +48,7 @@ def save_images(target: Path) -> None:
 
 
 def equip(place: DebianContainer) -> None:
-    """Give a blank machine Python, and what it needs to reach the fence devices."""
-    place.install("python3-venv")
+    """Give a blank machine what it needs to reach the fence devices."""
     place.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
     place.run(f"umask 077; echo ip={OBSERVER} >{SECRET}")
 
@@ -90,8 +68,8 @@ class Owner:
             site.on_each(equip, site.places)
             machine.run(f"useradd --create-home --shell /bin/bash {USER}")
             machine.run(f"cp -r .ssh ~{USER}; chown -R {USER} ~{USER}/.ssh")
-            site.await_wheels()
-            next_wheels(site.folder / "wheels", site.folder / "next")
+            site.await_archives()
+            put_archive(site.folder / "next", NEXT)
             if saved:
                 machine.install("--no-install-recommends", "docker.io")
                 saved.result()
@@ -100,19 +78,17 @@ class Owner:
                 for release in (THIS, NEXT):
                     machine.run(f"docker tag holdfast-witness-test:{release} holdfast:{release}")
             if "user" in kinds:
-                self.install(THIS, "wheels")
+                self.install(THIS, "archives")
 
     def close_ssh(self) -> None:
         """Refuse each login at the cluster's address. The test itself uses another."""
         rule = f"Match LocalAddress {self.machine.address()}\nDenyUsers *"
         self.machine.run(f"echo '{rule}' >>/etc/ssh/sshd_config; systemctl reload ssh")
 
-    def install(self, release: str, wheels: str) -> None:
-        """Install a version for the user, with the page's commands."""
-        target = self.machine.files / f"home/{USER}/wheels"
-        shutil.rmtree(target, ignore_errors=True)
-        shutil.copytree(self._site.folder / wheels, target)
-        for beginning in ("python3 -m venv", "~/holdfast-VERSION/bin/pip"):
+    def install(self, release: str, folder: str) -> None:
+        """Install the archive in a folder of the site for the user, with the page's commands."""
+        self.receive(*(self._site.folder / folder).iterdir())
+        for beginning in ("mkdir ~/holdfast-VERSION", "tar -xzf"):
             self.run(manual.command("witness.md", beginning, {"VERSION": release}))
 
     def does(self, command: str) -> tuple[int, str]:

@@ -92,7 +92,7 @@ Each command also gets `--address` and `--yes`.
 
 ## Method
 Two hosts and a witness with a minimal Debian 12 are deployed
-[from wheels](../packages.md#install-from-wheels), with
+[from the archive](../packages.md#install-from-the-archive), with
 a fence device and the default timing. Four applications use them in turn, then come new hosts. Each
 is installed from Debian's packages on each host, and gets the same configuration on both. Its user
 has another id on each host; the Compose project's user exists in its image only.

@@ -20,10 +20,10 @@ from tests.hosts.container import DebianContainer
 from tests.hosts.host import machines
 from tests.hosts.machine import WholeMachine
 from tests.hosts.network import LAN, OBSERVER
-from tests.support import lab
+from tests.support import builds, lab
 from tests.support.debian import SUITE, WHOLE
 from tests.support.deployed_site import DeployedSite
-from tests.system.apps import manual, software
+from tests.system.apps import manual
 
 _PROGRAMS = {
     "mmdebstrap": "mmdebstrap",
@@ -43,10 +43,10 @@ class Site(DeployedSite[DebianContainer]):
     """alpha has the operator's key, so `holdfast protect` runs there."""
 
     def __init__(
-        self, folder: Path, places: list[DebianContainer], wheels: Future[None] | None
+        self, folder: Path, places: list[DebianContainer], archives: Future[Path] | None
     ) -> None:
         super().__init__(folder, places, places[0].namespace)
-        self._wheels = wheels
+        self._archives = archives
         self.alpha, self.beta, self.witness, *more = places
         self.hosts = [self.alpha, self.beta, *more]
         self.switched_off: list[str] = []
@@ -59,20 +59,19 @@ class Site(DeployedSite[DebianContainer]):
 
     def deploy(self, *, fenced: bool = True) -> str:
         """Follow docs/packages.md until the cluster is healthy."""
-        needed = manual.packages(manual.command("packages.md", "apt-get install python3"))
-        self.on_each(lambda one: one.install(*needed), self.places)
+        self.on_each(lambda one: one.install("python3"), self.places)  # for the tests' programs
         self.init(fenced=fenced)
-        return self.desk.run(manual.command("packages.md", "holdfast deploy wheels"))
+        return self.desk.run(manual.command("packages.md", "holdfast deploy archives"))
 
-    def await_wheels(self) -> None:
-        """Wait until the folder `wheels` is complete."""
-        self._wheels.result()
+    def await_archives(self) -> None:
+        """Wait until the folder `archives` is complete."""
+        self._archives.result()
 
     def init(self, *, fenced: bool = True) -> str:
         """The part of `deploy` that installs the fence agent and describes the cluster."""
         for one in self.places:
             one.put(power.AGENT, f"/usr/sbin/{power.AGENT.name}")
-        self.await_wheels()
+        self.await_archives()
         command = manual.command("packages.md", "holdfast init --name", OWN_VALUES)
         if not fenced:
             command = re.sub(r"(--fence \S+ )+", "--lease-only ", command)
@@ -90,18 +89,18 @@ def _require_programs() -> None:
 def opened(
     folder: Path,
     *more_hosts: str,
-    wheels: bool = True,
+    archives: bool = True,
     host: type[DebianContainer] = DebianContainer,
 ) -> Iterator[Site]:
     """The places run, with nothing installed. The calling thread is in their network.
 
-    Without `wheels`, the caller brings a package. An exception that leaves the block gets the
+    Without `archives`, the caller brings a package. An exception that leaves the block gets the
     site's logs as a note.
     """
     _require_programs()
     with contextlib.ExitStack() as stack:
         builder = stack.enter_context(ThreadPoolExecutor())
-        built = builder.submit(software.wheels, folder / "wheels") if wheels else None
+        built = builder.submit(builds.put_archive, folder / "archives") if archives else None
         kind, base = (WholeMachine, images.server(SUITE)) if WHOLE else (host, images.minimal())
         places = stack.enter_context(
             machines(folder, "alpha", "beta", "witness", *more_hosts, kind=kind)

@@ -1,28 +1,12 @@
-"""What is downloaded or built once and kept between runs: packages and wheels."""
+"""What is downloaded or built once and kept between runs: packages and programs."""
 
-import shlex
 import shutil
 import sys
-import tempfile
 from pathlib import Path
 
 from tests.support.cache import cached, run
-from tests.support.debian import DEB, WHOLE
+from tests.support.debian import DEB
 from tests.support.documents import ROOT
-from tests.support.wheels import of_checkout
-from tests.system.apps import manual
-
-
-def wheels(target: Path) -> None:
-    """Fill the folder `target` as docs/packages.md does, with Holdfast from this checkout."""
-    if WHOLE:  # their Python may be another than ours, and a package has the wheels for all
-        with tempfile.TemporaryDirectory() as room:
-            run("dpkg-deb", "--extract", deb(Path(room)), room)
-            shutil.rmtree(target, ignore_errors=True)
-            shutil.move(Path(room, "usr/lib/holdfast/wheels"), target)
-        return
-    only_arguments = {"pip wheel": "", "--wheel-dir wheels": ""}
-    of_checkout(target, *shlex.split(manual.command("packages.md", "pip wheel", only_arguments)))
 
 
 def other_postgresql() -> Path:

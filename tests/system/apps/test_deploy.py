@@ -8,8 +8,8 @@ import tomlkit
 
 from holdfast.client.sign_in import hashed
 from tests.support.balancer import GROUP_PORT, never_dropped
+from tests.support.builds import NEXT, put_archive
 from tests.support.web_service import PASSWORD
-from tests.system.apps.light_witness import NEXT, next_wheels
 from tests.system.apps.site import opened
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
@@ -109,8 +109,8 @@ def test_no_machine_gets_certificates_that_one_would_refuse(site):
     for command in (
         "keys rotate --all --yes",
         "volume clients add backup",
-        "node add gamma=10.9.0.4 wheels",
-        "witness replace witness=10.9.0.4 wheels",
+        "node add gamma=10.9.0.4 archives",
+        "witness replace witness=10.9.0.4 archives",
     ):
         assert "2.0 h behind" in desk.run(f"{AHEAD} holdfast {command}", code=2)
     assert desk.run(KEY_FOLDER) == folder
@@ -184,7 +184,7 @@ def test_deploy_finishes_a_revocation_that_a_machine_has_missed(site):
         lines = json.loads(site.holdfast("doctor --json", code=None))["lines"]
         return [one["places"] for one in lines if (one["check"], one["result"]) == ("keys", "fail")]
 
-    desk.run("holdfast node add gamma=10.9.0.4 wheels; cp -a web older")
+    desk.run("holdfast node add gamma=10.9.0.4 archives; cp -a web older")
     services = site.alpha.run(SERVICES)
     witness.run("systemctl stop ssh")
     assert "environment.PASSWORD" in site.holdfast("keys revoke gamma", code=1)
@@ -205,7 +205,7 @@ def test_deploy_finishes_a_revocation_that_a_machine_has_missed(site):
 
 def test_a_host_takes_the_vote_of_the_witness_and_leaves_without_a_secret(site):
     desk, witness, gamma = site.desk, site.witness, site["gamma"]
-    site.holdfast("node add gamma=10.9.0.4 wheels")
+    site.holdfast("node add gamma=10.9.0.4 archives")
     assert "even number" in site.holdfast("voters set alpha beta gamma witness", code=2)
     desk.run("holdfast voters set alpha beta gamma; holdfast witness remove witness")
     assert witness.does("pgrep nats-server")[0]
@@ -218,7 +218,7 @@ def test_a_host_takes_the_vote_of_the_witness_and_leaves_without_a_secret(site):
 
     assert "holdfast voters set" in site.holdfast("node remove gamma", code=2)
     witness.run(FORGET)
-    site.holdfast("witness add witness=10.9.0.3 wheels")
+    site.holdfast("witness add witness=10.9.0.3 archives")
     site.holdfast("voters set alpha,beta,witness")
     site.holdfast("lead witness")
 
@@ -238,15 +238,15 @@ def test_a_host_takes_the_vote_of_the_witness_and_leaves_without_a_secret(site):
 def test_the_witness_is_replaced_while_it_runs_and_when_it_is_gone(site):
     first, second = site.witness, site["gamma"]
     second.run(FORGET)
-    assert "holdfast voters set" in site.holdfast("witness replace other=10.9.0.4 wheels", code=2)
-    site.holdfast("witness replace witness=10.9.0.4 wheels")
+    assert "holdfast voters set" in site.holdfast("witness replace other=10.9.0.4 archives", code=2)
+    site.holdfast("witness replace witness=10.9.0.4 archives")
     assert first.does("pgrep nats-server")[0]
     site.beta.run("grep -qF 10.9.0.4 /etc/holdfast/bus/routes.conf")
 
     first.run(FORGET)
     second.cut_power()
-    assert "give --gone" in site.holdfast("witness replace witness=10.9.0.3 wheels", code=2)
-    site.holdfast("witness replace witness=10.9.0.3 wheels --gone")
+    assert "give --gone" in site.holdfast("witness replace witness=10.9.0.3 archives", code=2)
+    site.holdfast("witness replace witness=10.9.0.3 archives --gone")
 
 
 def test_an_upgrade_spares_the_workload_though_recovery_fails_or_is_slow(site):
@@ -257,7 +257,7 @@ def test_an_upgrade_spares_the_workload_though_recovery_fails_or_is_slow(site):
         lines = f"[Service]\nExecStartPre={command}"
         alpha.run(f"mkdir -p {folder}; echo '{lines}' >{folder}/t.conf; systemctl daemon-reload")
 
-    next_wheels(site.folder / "wheels", site.folder / "next")
+    put_archive(site.folder / "next", NEXT)
     with never_dropped(site.folder, "work", alpha.address(), alpha.namespace):
         alpha.run("systemctl restart holdfast-bus holdfast-workloads 'holdfast@*'")
         site.desk.status()

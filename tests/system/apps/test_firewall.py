@@ -34,13 +34,11 @@ def cure_of(said):
 
 def test_deploy_protect_status_and_doctor_name_the_closed_ports(tmp_path):
     with opened(tmp_path) as site:
-        needed = manual.packages(manual.command("packages.md", "apt-get install python3"))
-        site.on_each(lambda place: place.install(*needed), site.places)
         site.beta.install("nftables")
         site.beta.run("adduser --system --group past")  # as `prepare` does for every scenario
         site.beta.run(RULES % "22, 4222")
         site.init()
-        deploy = manual.command("packages.md", "holdfast deploy wheels")
+        deploy = manual.command("packages.md", "holdfast deploy archives")
         said = site.desk.run(deploy, code=2)
         assert "{ 6222, 8476 }" in cure_of(said)
         site.on_each(lambda place: place.run("test ! -e /etc/holdfast/cluster.toml"), site.places)

@@ -22,6 +22,7 @@ from tests.support.mail import MailServer
 from tests.system.apps import software
 from tests.system.apps.applications.redis import Redis
 from tests.system.apps.site import OWN_VALUES, opened
+from tests.system.apps.test_hosts import NO_PYTHON
 from tests.system.guests import live_guest
 from tests.system.web.browser import SCREENSHOTS, chromium
 
@@ -82,6 +83,7 @@ class Reader:
 
     def prepare(self, place):
         """What docs/install.md asks of a machine."""
+        place.run(NO_PYTHON)
         authorities = place.files / "usr/local/share/ca-certificates"
         authorities.mkdir(parents=True)
         shutil.copy(self.certificate, authorities)
@@ -97,6 +99,10 @@ class Reader:
         self.site.on_each(self.prepare, self.site.places)
         self.alpha.run(f"systemctl start {UNIT}")
         shutil.copy(self.deb, self.alpha.files / "root")
+
+    def still_lack_python(self):
+        """Only alpha has the package and its dependencies."""
+        self.site.on_each(lambda place: place.run(NO_PYTHON), [self.beta, self.witness])
 
     def sees(self, pattern, command="status"):
         self.site.until(
@@ -202,7 +208,7 @@ class Reader:
 
 BEFORE = {
     ("install", "apt-get"): [Reader.begin],
-    ("install", "holdfast why"): [Reader.lose_power],
+    ("install", "holdfast why"): [Reader.still_lack_python, Reader.lose_power],
     ("install", "holdfast switchover"): [Reader.read_mail, Reader.switch_on],
     ("fencing", "holdfast status"): [Reader.lose_power_and_board],
     ("notifications", "holdfast notify list"): [
@@ -228,7 +234,7 @@ def test_each_command_prints_what_the_guide_shows(tmp_path, tmp_path_factory):
     deb = software.deb(tmp_path_factory.mktemp("deb"))
     next_deb = next_version(tmp_path_factory.mktemp("next"))
     certificate = tmp_path / "mail.crt"
-    with opened(tmp_path) as site, mailbox(certificate) as mails:
+    with opened(tmp_path, archives=False) as site, mailbox(certificate) as mails:
         Reader(site, deb, next_deb, certificate, mails).walk()
 
 

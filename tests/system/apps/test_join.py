@@ -24,9 +24,9 @@ def test_machines_join_by_themselves_and_get_new_certificates_through_sudo(tmp_p
         desk, witness = site.desk, site.witness
 
         def install(machine):
-            machine.install("python3-venv", "sudo")
-            site.await_wheels()
-            shutil.copytree(tmp_path / "wheels", machine.files / "root/wheels")
+            machine.install("sudo")
+            site.await_archives()
+            shutil.copytree(tmp_path / "archives", machine.files / "root/archives")
             machine.run("\n".join([*installation, ADMIN]), within=900)
 
         def joins(machine, bundle):
@@ -44,7 +44,7 @@ def test_machines_join_by_themselves_and_get_new_certificates_through_sudo(tmp_p
         desk.status()
 
         before = [machine.run(SERVICES) for machine in site.places]
-        desk.run("holdfast init --renew; holdfast deploy")
+        desk.run("holdfast init --renew; holdfast deploy archives")
         renewed = (desk.home / "witness/server.pem").read_text()
         assert witness.run("cat /etc/holdfast/secrets/server.pem") == renewed
         witness.run("journalctl --unit holdfast-bus | grep 'Reloaded server configuration'")

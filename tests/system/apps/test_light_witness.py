@@ -16,8 +16,11 @@ pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
 
 def _certificate(owner: Owner, port: int) -> str:
     """Return the end of the certificate that the witness's nats-server has loaded."""
-    fetch = f"import urllib.request as r; print(r.urlopen('http://127.0.0.1:{port}/varz').read().decode())"
-    found = json.loads(owner.run(f'python3 -c "{fetch}"'))
+    fetch = (
+        f"exec 3<>/dev/tcp/127.0.0.1/{port}; printf 'GET /varz HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3"
+    )
+    answer = owner.run(fetch)
+    found = json.loads(answer[answer.index("{") :])
     return found["tls_cert_not_after"]
 
 
@@ -34,7 +37,7 @@ def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
 
         said = shop.init("--witness-as user --witness-port 7400")
         assert f"copy {SECRET} into {shop.home}/witness" in said
-        assert "needs the secret file" in shop.holdfast("deploy wheels", code=2)
+        assert "needs the secret file" in shop.holdfast("deploy archives", code=2)
         ((bundle, start),) = orders(shop.add_secret())
         owner.receive(bundle)
         assert "this is root" in site.witness.does(f"cd ~{USER}; ./{start[2:]}")[1]
@@ -43,7 +46,7 @@ def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
         site.witness.run(re.search(r"`sudo (loginctl[^`]+)`", " ".join(said.split()))[1])
         owner.run("cp witness.tar.gz first")
         owner.follow(bundle, start)
-        shop.attended("deploy wheels")
+        shop.attended("deploy archives")
         shop.add_group()
         shop.fail_over()
         before, processes = shop.group(), owner.processes("shop")
@@ -81,7 +84,7 @@ def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
         standby.new_disk(images.minimal())
         standby.boot()
         equip(standby)
-        assert shop.attended(f"replace {standby.name} wheels --yes") == []
+        assert shop.attended(f"replace {standby.name} archives --yes") == []
         assert shop.group() == before
         assert "not allowed because" not in site.witness.journal()
 
@@ -98,7 +101,7 @@ def test_two_clusters_share_a_machine(tmp_path):
             pair.init(f"--witness-as {kind}")
             ((bundle, start),) = orders(pair.add_secret())
             owner.follow(bundle, start)
-        site.on_each(lambda pair: pair.holdfast("deploy wheels"), (shop, blog))
+        site.on_each(lambda pair: pair.holdfast("deploy archives"), (shop, blog))
         site.on_each(Pair.add_group, (shop, blog))
         owner.receive(shop.home / "witness.tar.gz")
         assert "is not that of the container" in owner.does(start)[1]
@@ -141,7 +144,7 @@ def test_an_ordinary_witness_becomes_light_and_hands_over(tmp_path):
         site.witness.run(f"loginctl enable-linger {USER}")
         shop, address = Pair(site, owner, "shop", site.alpha, site.beta), site.witness.address()
         shop.init("")
-        shop.holdfast("deploy wheels")
+        shop.holdfast("deploy archives")
         shop.add_group()
         before = shop.group()
 
@@ -171,10 +174,10 @@ def test_a_rebuild_leaves_it_out_until_it_is_replaced(tmp_path):
         shop = Pair(site, owner, "shop", site.alpha, site.beta)
         shop.init("--witness-as user")
         shop.add_secret()
-        assert len(shop.attended("deploy wheels")) == 1
+        assert len(shop.attended("deploy archives")) == 1
         shop.add_group()
 
-        rebuild = f"rebuild --from {site.alpha.address()} --package wheels --new-records --yes"
+        rebuild = f"rebuild --from {site.alpha.address()} --package archives --new-records --yes"
         assert "holdfast replace witness" in shop.holdfast(rebuild, code=1)
         assert len(shop.attended("replace witness --yes")) == 1
         shop.group()

@@ -1,4 +1,4 @@
-"""The deb on booted hosts: the first installation, and the upgrades of Holdfast and of Debian."""
+"""The deb on booted hosts: the first installation, and the upgrade of Debian."""
 
 import shutil
 
@@ -6,13 +6,11 @@ import pytest
 
 from tests.hosts import power
 from tests.support.debian import SUITE
-from tests.support.documents import DOCS, blocks
 from tests.system.apps import manual, software
 from tests.system.apps.applications.postgresql import PostgreSQL
 from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario
 from tests.system.apps.site import OWN_VALUES, opened
-from tests.system.year import builds
 
 pytestmark = [
     pytest.mark.apps,
@@ -21,6 +19,7 @@ pytestmark = [
 ]
 
 HOME, GROUP = "/root/shop", "postgresql-15-main"
+STEPS = ("node drain", "full-upgrade", "node ready", "holdfast rehearse")
 YES = "export DEBIAN_FRONTEND=noninteractive; yes '' | "
 """The operator takes each question's default."""
 SERVICES = "systemctl show --property InvocationID 'holdfast*' 'postgresql@15-main'"
@@ -61,7 +60,7 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
         assert alpha.run(SERVICES) == before
         alpha.run(init)
         said = alpha.run(deploy, within=1800)
-        assert "witness: installing with apt-get what it lacks for python\n" in said
+        assert "beta: installing with apt-get what it lacks for volumes\n" in said
         shutil.copytree(alpha.files / HOME[1:], site.desk.home)  # for the test to watch
         scenario = Scenario(site, database, Result())
         scenario.group = GROUP
@@ -82,34 +81,17 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
         site.on_each(lambda host: host.run("command -v nbd-client"), site.hosts)
 
 
-def test_a_cluster_from_wheels_changes_to_the_package_and_then_to_debian_13(tmp_path, deb):
-    old = builds.build([*builds.RELEASED][-1])
+def test_debian_13_needs_no_repair(tmp_path):
     with opened(tmp_path) as site:
-        alpha, beta, command = site.alpha, site.beta, tmp_path / "ssh/holdfast"
-        beta.run("adduser --system --group past")
-        site.on_each(lambda one: one.install("python3-venv"), site.places)
-        command.symlink_to(old.environment / "bin/holdfast")
-        site.init()
-        site.holdfast(f"deploy {old.wheels}")
-        command.unlink()
+        site.beta.run("adduser --system --group past")
+        site.deploy()
         scenario = Scenario(site, PostgreSQL(), Result())
         scenario.install()
         with scenario.client.writing():
             scenario.protect()
-            seat_operator(site, deb)
-            shutil.copytree(site.desk.home, alpha.files / HOME[1:])
-            with scenario.step("change to the package"):
-                database = alpha.run("systemctl show -P InvocationID postgresql@15-main")
-                alpha.install(f"./{deb.name}")
-                as_operator(site, manual.command("upgrading.md", "holdfast upgrade"))
-                assert alpha.run("systemctl show -P InvocationID postgresql@15-main") == database
-            for place in site.places:
-                assert f"/{deb.name.split('_')[1].partition('-')[0]}-" in program(place)
-
-            upgrade_debian(scenario, site.witness)
-            upgrade_debian(scenario, beta, remove_python_early=True)
-            upgrade_debian(scenario, alpha, remove_python_early=True)
-            assert "the system may remove" not in site.holdfast("doctor", code=None)
+            shutil.copytree(site.desk.home, site.alpha.files / HOME[1:])
+            for place in (site.witness, site.beta, site.alpha):
+                upgrade_debian(scenario, place)
             scenario.cut_power()
 
 
@@ -123,11 +105,11 @@ def program(place):
     return place.run(f"tr '\\0' ' ' </proc/{pid}/cmdline; readlink /proc/{pid}/exe")
 
 
-def upgrade_debian(scenario, place, *, remove_python_early=False):
-    site, page = scenario.site, (DOCS / "upgrading.md")
+def upgrade_debian(scenario, place):
+    site, before = scenario.site, program(place)
     drain, system, again, rehearse = (
         [line.strip().replace("beta", place.name) for line in one.splitlines()]
-        for one in blocks(page, "text")
+        for one in (manual.block("upgrading.md", word) for word in STEPS)
     )
     host = place in site.hosts
     with scenario.step(f"Debian 13 on {place.name}"):
@@ -135,24 +117,13 @@ def upgrade_debian(scenario, place, *, remove_python_early=False):
             as_operator(site, *drain)
             scenario.owner = site.beta if place is site.alpha else site.alpha
         assert system.pop() == "reboot"
-        for line in [*system, *["apt-get autoremove"] * remove_python_early]:
+        for line in [*system, "apt-get autoremove"]:
             place.run(YES + line, within=2400)
         place.shut_down(within=300)
         place.boot()
-        if remove_python_early and place is site.beta:  # alpha does not serve the page
-            site.until(
-                "the page's unit is at its start limit",
-                lambda: place.does("systemctl is-failed holdfast@web")[0] == 0,
-                within=180,
-            )
-        if not remove_python_early:
-            site.until(
-                "the doctor warns", lambda: "may remove" in site.holdfast("doctor", code=None)
-            )
-        for line in again if host else again[-1:]:
-            as_operator(site, line)
-        place.run(f"{YES}apt-get autoremove; test ! -e /usr/bin/python3.11", within=600)
-        assert program(place).endswith(" /usr/bin/python3.13\n")
+        if host:
+            as_operator(site, *again)
         site.desk.status()
+        assert program(place) == before
         if host:
             assert "passed: " in as_operator(site, rehearse[0].replace("GROUP", GROUP))

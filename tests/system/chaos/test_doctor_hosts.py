@@ -1,4 +1,4 @@
-"""`holdfast doctor --host` on blank machines: namespaces with an sshd and their own /var/lib."""
+"""`holdfast doctor --host` on blank machines: namespaces with an sshd and their own folders."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import lab
+from tests.support import lab, runtime
 from tests.support.loop_device import loop_device
 from tests.support.waiting import wait_for
 from tests.support.workstation import Workstation
@@ -57,14 +57,17 @@ class Site:
     def __init__(self, folder: Path, net: lab.Lab, stack: contextlib.ExitStack) -> None:
         self.folder, self.net, self.stack = folder, net, stack
         self.desk = Workstation(folder, net.observer)
+        self.desk.variables["HOLDFAST_ARCHIVE"] = str(runtime.archive())
         (folder / "cluster.toml").write_text(CLUSTER)
         for place in PLACES:
             (folder / place).mkdir()
+            (folder / f"{place}-opt").mkdir()
 
     def boot(self, place: str, *, then: str = "true", sshd: str = "") -> None:
         """`then`: a shell command that changes the machine."""
         script = (
             f"mount --bind {self.folder / place} /var/lib && mount -t tmpfs run /run && "
+            f"mount --bind {self.folder / place}-opt /opt && "
             "mkdir -p /run/systemd/system && touch /run/watchdog && "
             f"install /bin/true /run/fence_beta && {then} && "
             f"{self.desk.sshd.replace('/usr/sbin/sshd', 'exec /usr/sbin/sshd -D')} {sshd}"
@@ -87,7 +90,8 @@ class Site:
         lab.run("ip", "netns", "exec", self.net.namespace(place), *argv, text=text)
 
     def doctor(self, flags: str = "--host all -c cluster.toml", *, code: int | None = 1) -> list:
-        return json.loads(self.desk.run(f"holdfast doctor --json {flags}", code=code))["lines"]
+        command = f"holdfast doctor --json {flags} 2>doctor.err"
+        return json.loads(self.desk.run(command, code=code))["lines"]
 
     def give_disk(self, place: str, *, write_delay: str = "") -> None:
         """A file system of its own for the place's /var/lib."""
@@ -127,7 +131,7 @@ def said(lines: list, check: str, *results: str) -> dict[str, str]:
     return found
 
 
-def test_sound_machines_pass_and_are_left_as_they_were(site):
+def test_sound_machines_pass_and_get_only_an_unused_release(site):
     for place in PLACES:
         site.boot(place)
     lines = site.doctor(code=None)
@@ -135,9 +139,15 @@ def test_sound_machines_pass_and_are_left_as_they_were(site):
         assert said(lines, check, "pass").keys() == {*PLACES}, lines
     assert said(lines, "watchdog", "pass").keys() == {"alpha"}
     assert said(lines, "clocks", "pass") and said(lines, "versions", "pass")  # noqa: PT018
-    # This machine's disk is as fast as it is, and its Python may lack venv.
-    assert {one["check"] for one in lines if one["result"] == "fail"} <= {"fsync", "install"}
+    # This machine's disk is as fast as it is.
+    assert {one["check"] for one in lines if one["result"] == "fail"} <= {"fsync"}
     assert [one for place in PLACES for one in (site.folder / place).iterdir()] == []
+    for place in PLACES:
+        (release,) = site.folder.glob(f"{place}-opt/*/*")
+        assert (
+            f"{place}: unpacking /opt/holdfast-releases/{release.name}"
+            in (site.folder / "doctor.err").read_text()
+        )
 
     text = site.desk.run("COLUMNS=80 holdfast doctor --host 10.77.0.1 --host root@10.77.0.2 || :")
     assert "pass  ports     10.77.0.1, 10.77.0.2: " in text

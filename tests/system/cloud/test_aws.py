@@ -47,11 +47,11 @@ class Cloud:
         self.protect = manual.command("cloud.md", "holdfast protect", {"table=rtb-0ccc": tables})
 
     def install(self):
-        site, needed = self.site, manual.command("packages.md", "apt-get install python3")
+        site = self.site
 
         def prepare(place):
             more = PACKAGES if place in site.hosts else ()
-            place.install("--no-install-recommends", *manual.packages(needed), *more)
+            place.install("--no-install-recommends", "python3", *more)
             place.put(AGENT, f"/usr/sbin/{AGENT.name}")
             place.run(KEYS + SERVICES if more else ":")
 
@@ -62,9 +62,9 @@ class Cloud:
             example = f"fence_aws,plug={plug},region={REGION}"
             own[example] = f"{AGENT.name},plug={self.vpc.instances[name]},ip={API}"
         own["/root/shop"] = str(site.desk.home)
-        site.await_wheels()
+        site.await_archives()
         site.desk.run(manual.command("cloud.md", "holdfast init", own))
-        site.desk.run(manual.command("packages.md", "holdfast deploy wheels"))
+        site.desk.run(manual.command("packages.md", "holdfast deploy archives"))
 
     def refusal(self, command):
         code, said = self.site.alpha.does(command)

@@ -5,7 +5,6 @@ import json
 import os
 import select
 import signal
-import zipfile
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -14,6 +13,7 @@ from holdfast.clock import wall_time
 from holdfast.local import pidfds
 from tests.hosts.host import WITHIN
 from tests.hosts.network import OBSERVER
+from tests.support.builds import NEXT, put_archive
 from tests.support.collector import Collector
 from tests.system.apps.site import opened
 from tests.system.guests import live_guest, migrations
@@ -153,10 +153,8 @@ def test_a_drain_and_a_reboot_move_it_live(site, seen):
 
 
 def test_an_upgrade_that_empties_each_host_moves_it_live(site, seen):
-    wheel = next((site.folder / "wheels").glob("holdfast-*"))
-    with zipfile.ZipFile(wheel, "a") as archive:
-        archive.comment = b"another build"
-    site.holdfast("upgrade wheels --move")
+    put_archive(site.folder / "next", NEXT)
+    site.holdfast("upgrade next --move")
     seen.writes()
     assert (len(seen.boots), seen.connections) == (1, 1)
     assert len(seen.hosts()) > 1

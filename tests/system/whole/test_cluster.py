@@ -76,7 +76,7 @@ def refuses(cluster, start, place, port, more=""):
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory):
     deb = software.deb(tmp_path_factory.mktemp("deb"))
-    with opened(tmp_path_factory.mktemp("site"), wheels=False) as site:
+    with opened(tmp_path_factory.mktemp("site"), archives=False) as site:
         cluster = Cluster(site)
         cluster.prepare()
         cluster.install_package(deb)

@@ -1,7 +1,8 @@
-"""A cluster that the released version has installed is upgraded while a client commits."""
+"""A cluster of the previous release is upgraded while a client commits, and goes back."""
 
 import pytest
 
+from tests.support.builds import PREVIOUS, PREVIOUS_COMMIT, THIS
 from tests.support.debian import WHOLE
 from tests.system.apps import software
 from tests.system.apps.site import opened
@@ -13,14 +14,11 @@ pytestmark = [
     pytest.mark.skipif(not WHOLE, reason="needs WHOLE=trixie or WHOLE=bookworm"),
 ]
 
-RELEASED = "239e8530"
-"""The commit of version 1.0.0."""
 
-
-def test_an_upgrade_cures_the_attached_device_and_restarts_no_database(tmp_path, tmp_path_factory):
-    old = software.deb_of_commit(RELEASED)
+def test_an_upgrade_and_the_way_back_lose_nothing(tmp_path, tmp_path_factory):
+    old = software.deb_of_commit(PREVIOUS_COMMIT)
     new = software.deb(tmp_path_factory.mktemp("deb"))
-    with opened(tmp_path, wheels=False) as site:
+    with opened(tmp_path, archives=False) as site:
         cluster = Cluster(site)
         cluster.prepare()
         cluster.install_package(old)
@@ -28,26 +26,31 @@ def test_an_upgrade_cures_the_attached_device_and_restarts_no_database(tmp_path,
         cluster.deploy()
         with cluster.client.writing():
             cluster.protect()
-            upgrade(cluster, new)
-            cluster.write_under_signals()
-            with cluster.step("switchover"):
-                cluster.type(f"holdfast switchover {GROUP}")
-                cluster.await_takeover()
-            cluster.healthy()
+            cluster.install_package(new)
+            change_version(cluster, "holdfast upgrade --state", THIS)
+            assert "Installation of Holdfast" in cluster.standby.run(
+                "journalctl _PID=1 --grep [.]scope"
+            )
+            switch_over(cluster)
+            change_version(cluster, "/usr/bin/holdfast upgrade --to", PREVIOUS)
+            switch_over(cluster)
             cluster.type("holdfast audit verify")
 
 
-def upgrade(cluster, deb):
-    scheduler = f"cat /sys/block/{cluster.mount()[0].removeprefix('/dev/')}/queue/scheduler"
-    assert "[none]" not in cluster.owner.run(scheduler)
+def change_version(cluster, beginning, version):
     started = cluster.database_started()
-    with cluster.step("upgrade"):
-        cluster.install_package(deb)
-        cluster.type(command("upgrading.md", "holdfast upgrade --state"))
+    with cluster.step(f"change to {version}"):
+        cluster.type(command("upgrading.md", beginning))
     assert cluster.database_started() == started
-    assert "Installation of Holdfast" in cluster.standby.run("journalctl _PID=1 --grep [.]scope")
-    assert "[none]" in cluster.owner.run(scheduler)
-    log = cluster.owner.run("journalctl --unit holdfast@recovery --grep /dev/nbd")
-    assert "That is corrected" in log
-    assert "cannot be corrected" not in log
+    for place in cluster.site.places:
+        pid = "$(systemctl show -P MainPID holdfast@failover_decider)"
+        assert f"/holdfast-releases/{version}-" in place.run(f"cat /proc/{pid}/cmdline")
+    cluster.healthy()
+
+
+def switch_over(cluster):
+    """The step compares the database with what the client has committed."""
+    with cluster.step("switchover"):
+        cluster.type(f"holdfast switchover {GROUP}")
+        cluster.await_takeover()
     cluster.healthy()

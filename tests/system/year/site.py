@@ -13,15 +13,14 @@ from typing import Any
 
 import tomlkit
 
-from holdfast.console.deploy.machine import RELEASES
 from tests.hosts import images, mirror, power
 from tests.hosts.container import DebianContainer
 from tests.hosts.host import machines
 from tests.support import lab
+from tests.support.builds import Build
 from tests.support.deployed_site import DeployedSite
 from tests.system.guests import live_guest
 from tests.system.year import observer
-from tests.system.year.builds import Build
 from tests.system.year.model import (
     HOSTS,
     THIRD,
@@ -114,10 +113,10 @@ class Site(DeployedSite[DebianContainer]):
         self.use(model.version)
 
     def use(self, version: str) -> None:
-        """The workstation gets this version's `holdfast` and wheels."""
+        """The workstation gets this version's `holdfast` and its package."""
         build = self.builds[version]
-        command, wheels = self.folder / "ssh/holdfast", self.folder / "wheels"
-        for link, target in (command, build.environment / "bin/holdfast"), (wheels, build.wheels):
+        command, package = self.folder / "ssh/holdfast", self.folder / "package"
+        for link, target in (command, build.holdfast), (package, build.package):
             link.unlink(missing_ok=True)
             link.symlink_to(target)
 
@@ -132,8 +131,7 @@ class Site(DeployedSite[DebianContainer]):
         with machine.disk_mounted() as root:
             lab.run("sh", "-c", _SERVER, "sh", str(root), name)
         for build in self.builds.values():
-            role = "" if name == WITNESS else "-host"
-            machine.read_only[RELEASES / f"{build.release}{role}"] = build.environment
+            machine.read_only[build.folder(host=name != WITNESS)] = build.environment
 
     def boot(self, *names: str) -> None:
         for name in names:

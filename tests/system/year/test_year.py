@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from holdfast.clock import wall_time
-from tests.support import lab
-from tests.system.year import builds, plans
+from tests.support import builds, lab
+from tests.system.year import plans
 from tests.system.year.drawing import Step
 from tests.system.year.site import Site, opened
 from tests.system.year.steps import TABLE, guests
@@ -66,10 +66,9 @@ def figures(site: Site, times: Times) -> str:
 
 def run(steps: list[Step], title: str, again: str) -> None:
     versions = {step.after.version for step in steps}
-    (released,) = builds.RELEASED
-    software = {one: builds.build(released if one == "released" else one) for one in versions}
-    if "released" in versions:
-        title = f"{title}, from {released}"
+    software = {
+        one: builds.previous() if one == "released" else builds.present() for one in versions
+    }
     folder = Path(tempfile.mkdtemp(prefix="holdfast-year-"))
     folder.chmod(0o755)
     say(f"{title}: {len(steps)} steps, in {folder}")

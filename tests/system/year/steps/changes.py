@@ -53,7 +53,7 @@ def deploy(site: Site) -> None:
     site.desk.describe(
         f'[notifications.channels.team]\nkind = "webhook"\nurl = "{outside.WEBHOOK}"'
     )
-    site.desk.run("holdfast deploy wheels")
+    site.desk.run("holdfast deploy package")
     site.applied = (site.desk.home / "cluster.toml").read_text()
 
 

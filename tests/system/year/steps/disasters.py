@@ -25,7 +25,7 @@ def _blank(site: Site, place: str) -> None:
 def replace_machine(site: Site, place: str) -> None:
     lose(site, place)
     _blank(site, place)
-    site.desk.run(f"holdfast replace {place} wheels --yes --reason 'a fire'")
+    site.desk.run(f"holdfast replace {place} package --yes --reason 'a fire'")
     site.lost_disks.discard(place)
     site.restored_disks.discard(place)
     site.acknowledged_disks.add(place)
@@ -48,7 +48,7 @@ def rescue(site: Site) -> None:
     assert not site.outside.lost()
     for place in others:
         _blank(site, place)
-    site.desk.run("holdfast rebuild --from alpha --package wheels --yes")
+    site.desk.run("holdfast rebuild --from alpha --package package --yes")
     for disks in (site.lost_disks, site.restored_disks, site.acknowledged_disks):
         disks.clear()
 

@@ -138,7 +138,7 @@ def upgrade(site: Site) -> None:
     lines = json.loads(site.desk.run("holdfast doctor --json || true"))["lines"]
     assert [one["result"] for one in lines if one["check"] == "places"] == ["pass"], lines
     site.desk.run("holdfast audit verify --no-signed")
-    site.desk.run("holdfast upgrade wheels")
+    site.desk.run("holdfast upgrade package")
     release = site.builds[site.model.version].release
     for place in site.model.places:
         pids = "systemctl show --value -p MainPID holdfast-bus 'holdfast@*' | grep . | paste -sd,"
@@ -162,7 +162,7 @@ def add_node(site: Site) -> None:
     site.boot(THIRD)
     site.disturbs(places=site.model.places)
     address = site.machines[THIRD].address()
-    site.desk.run(f"holdfast node add {THIRD}={address} wheels {fence_flag(THIRD)}")
+    site.desk.run(f"holdfast node add {THIRD}={address} package {fence_flag(THIRD)}")
     site.reread()
     site.apply(lambda file: file["groups"]["nginx"]["nodes"].append(THIRD))
     if "nginx" in site.model.running:
@@ -213,7 +213,7 @@ def restore(site: Site, place: str) -> None:
         f"/opt/holdfast-releases/{release}*/bin/holdfast restore /root/backup.tar.gz "
         f"--place {place} --out /etc/holdfast"
     )
-    site.desk.run("holdfast deploy wheels")
+    site.desk.run("holdfast deploy package")
     if place in HOSTS:
         for action in ("remove", "add"):
             site.desk.run(f"holdfast volume members {action} {site.volume} {place}")

@@ -29,7 +29,7 @@ def light_witness(site: Site, moved: str) -> None:
         machine.run(f"cd ~{USER}; {login} bash -ec {shlex.quote(command)}; rm -f *.tar.gz")
 
     site.disturbs(places=site.model.places, groups=[moved])
-    replace = f"holdfast witness replace {WITNESS}={machine.address()} wheels --witness-as"
+    replace = f"holdfast witness replace {WITNESS}={machine.address()} package --witness-as"
     assert len(attended(site, f"{replace} user", follow)) == 1
     machine.run("sync")
     machine.cut_power()
