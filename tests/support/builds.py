@@ -53,8 +53,10 @@ def put_archive(folder: Path, release: str = THIS) -> Path:
 
 def _next_archive() -> Path:
     with tempfile.TemporaryDirectory() as room:
-        script = 'git ls-files -z --cached --others --exclude-standard -- . ":!tests" | tar -c --null --ignore-failed-read -T - | tar -xC "$0"'
-        run("sh", "-c", script, room)
+        for name in run("git", "ls-files", "-co", "--exclude-standard", ":!tests").splitlines():
+            if (ROOT / name).exists():
+                Path(room, name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(ROOT / name, Path(room, name))
         text = (ROOT / "pyproject.toml").read_text()
         Path(room, "pyproject.toml").write_text(text.replace(f'"{THIS}"', f'"{NEXT}"', 1))
         return runtime.archive(checkout=Path(room))

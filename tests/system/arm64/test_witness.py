@@ -32,7 +32,8 @@ def test_an_arm64_witness_is_deployed_and_leads_a_failover(tmp_path):
         witness.install("--no-install-recommends", "libc6:arm64")
         # apt cannot install these for a second architecture.
         witness.run(
-            "apt-get download coreutils:arm64; dpkg-deb --fsys-tarfile coreutils_*.deb | tar -x --wildcards -C / '*bin/uname'"
+            "apt-get download coreutils:arm64; "
+            "dpkg-deb --fsys-tarfile coreutils_*.deb | tar -x --wildcards -C / '*bin/uname'"
         )
         site.on_each(
             lambda one: one.install("--no-install-recommends", "nginx", "iproute2"), site.hosts
