@@ -92,3 +92,10 @@ def previous() -> Build:
             source.unlink()
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(wheels.glob("*.whl"))))
     return Build(wheels, environment, f"{PREVIOUS}-{digest.hexdigest()[:12]}", "-host")
+
+
+def previous_image() -> str:
+    """Build the image of the previous release, and return its name."""
+    name = f"holdfast-previous:{PREVIOUS}"
+    run("sh", "-c", f"git archive {PREVIOUS_COMMIT} | docker build --quiet --tag {name} -")
+    return name

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import builds
 from tests.support.balancer import GROUP_PORT, never_dropped
 from tests.support.compose_site import PLACES, ComposeSite, DockerHost, compose_site, derived
 from tests.support.containers import ROOT
@@ -87,21 +88,25 @@ def crash(site: ComposeSite, service: str) -> None:
 
 
 @pytest.mark.part(1)
-def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
-    newer = derived(image, "holdfast-newer:test")
-    with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
-        alpha, client = site.machines["alpha"], deploy_example(site, image)
+def test_the_database_outlives_an_upgrade_and_the_way_back(image: str, tmp_path: Path) -> None:
+    old, newer = builds.previous_image(), image
+    with compose_site(tmp_path, [old, newer, "postgres:16"]) as site:
+        alpha, client = site.machines["alpha"], deploy_example(site, old)
         before = serving(alpha)
         with never_dropped(tmp_path, "shop", site["alpha"].address(), alpha.namespace):
             site.desk.run(f"holdfast upgrade {newer}")
             crash(site, "recovery")
             site.desk.status()
         replaced = {"bus", "decider", "monitor", "presence", "recovery", "storage"}
-        assert site.images("alpha") == {newer: replaced, image: {"workloads"}}
+        assert site.images("alpha") == {newer: replaced, old: {"workloads"}}
         containers = alpha.docker("ps", "--quiet")
         alpha.compose("up", "--detach")
         assert alpha.docker("ps", "--quiet") == containers
         assert client.ask("insert into t values (2)") == ""
+        assert serving(alpha) == before
+
+        site.desk.run(f"holdfast upgrade {old}")
+        assert list(site.images("alpha")) == [old]
         assert serving(alpha) == before
 
         site.desk.run(f"holdfast upgrade {newer} --move")

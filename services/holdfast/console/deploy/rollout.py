@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 
-from holdfast.client import configurations
 from holdfast.client.arguments import LONGEST_REASON
 from holdfast.client.presence import heard
 from holdfast.client.terminal import report
@@ -27,7 +26,7 @@ from holdfast.console.deploy.running import Options, Running, require_unchanged
 from holdfast.console.provision import key_list
 from holdfast.console.provision.encryption import has_tls
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import group_entity, volume_entity
+from holdfast.events.fields import volume_entity
 
 
 class Rollout:
@@ -47,8 +46,6 @@ class Rollout:
         self._equipped: set[str] = set()
         self.base: int | None = None
         """The last configuration that `text` rests on; None until `in_use` has asked."""
-        self._fallen_back = False
-        """Some place lives from its own file, although a configuration was applied."""
 
     async def cluster(self) -> Running:
         """Connects at the first call."""
@@ -70,20 +67,15 @@ class Rollout:
 
     async def in_use(self) -> str:
         """The cluster file in use, which may have groups that the folder's lacks. Verified."""
-        cluster = await self.cluster()
-        status, verifier = await cluster.status(), cluster.verifier()
+        verifier = (await self.cluster()).verifier()
         known = await verifier.examine()
         self.base = known.latest
-        self._fallen_back = bool(known.latest) and not all(
-            [known.number, *(one.configuration for one in status.nodes if one.state == "alive")]
-        )
         if not known.number:
             base = parsed(self.text)
             if known.history:
-                last = trusted(
-                    await verifier.examine(max(known.history[0].number, verifier.newest))
-                )
-                known, base = _not_fallen_back(known, last), last.cluster()
+                last = max(known.history[0].number, verifier.newest)
+                known = trusted(await verifier.examine(last))
+                base = known.cluster()
             if known.doubt and await self._hosts_agree(base, known.cluster()):
                 copies.note_seen(self.home.path, known.text)
                 known = await verifier.examine()
@@ -212,8 +204,6 @@ class Rollout:
         # The copy of a place that is shut out stays behind.
         degraded = {volume_entity(volume) for volume, _ in lost_copies(wanted, cluster.absent)}
         cluster.ignored |= degraded
-        if self._fallen_back:
-            cluster.ignored |= {name for one in self.places for name in _lacking(one, wanted)}
         # Voters first: a restart must leave a majority. Other hosts last, when all know them.
         late = [one for one in missing if one.name not in wanted.cluster.all_voters()]
         cluster.absent |= {one.name for one in late}
@@ -331,30 +321,3 @@ async def begin(
     async with AsyncExitStack() as stack:
         home = Home(stack.enter_context(locked(options.state)).path, package)
         yield Rollout(home, options, reason, stack, kept)
-
-
-def _not_fallen_back(
-    own: configurations.Revision, applied: configurations.Revision
-) -> configurations.Revision:
-    """Of the leader's own file and the last applied configuration, the one that is meant.
-
-    Earlier versions fall back to a place's own file when that lacks an applied volume.
-    """
-    ours, theirs = own.cluster(), applied.cluster()
-    if not fixed(theirs, ours):
-        return applied
-    if ours.groups.keys() != theirs.groups.keys():
-        raise HoldfastError(
-            f"has other groups and other settings than {applied.name}",
-            place="the cluster file in use",
-            cure=f"make one file of `holdfast config show` and `holdfast config show "
-            f"{applied.number}`, and apply it",
-        )
-    return own
-
-
-def _lacking(place: Place, wanted: ClusterFile) -> list[str]:
-    """The groups and volumes that the place's own file lacks."""
-    own = parsed(place.found["text"]) if place.found["text"] else wanted
-    groups = map(group_entity, wanted.groups.keys() - own.groups.keys())
-    return [*groups, *map(volume_entity, wanted.volumes.keys() - own.volumes.keys())]
