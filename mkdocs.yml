@@ -127,7 +127,6 @@ nav:
       - docs/design/rehearsals.md
       - docs/design/images.md
       - docs/design/disaster.md
-      - docs/design/old-versions.md
       - Services:
           - console: services/holdfast/console/DESIGN.md
           - failover_decider: services/holdfast/failover_decider/DESIGN.md

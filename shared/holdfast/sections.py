@@ -25,7 +25,7 @@ Positive = Annotated[float, Meta(gt=0, le=86_400, extra_json_schema=DURATION)]
 MAX_PERCENT = 100
 Percent = Annotated[float, Meta(gt=0, le=86_400, extra_json_schema=PERCENT)]
 """A new file may not exceed MAX_PERCENT (`holdfast.config.check.percent_problems`). The type
-allows more, because files and journals of version 0.1.0 may hold such values and must load."""
+allows more, because stored files may hold such values and must load."""
 Port = Annotated[int, Meta(ge=1, le=65_535)]
 Command = Annotated[list[str], Meta(min_length=1, max_length=64, extra_json_schema=COMMAND)]
 

@@ -35,6 +35,9 @@ from holdfast.events.system import (
     ServiceStopped,
     SpoolSetAside,
 )
+from holdfast.keys import outdated
+from holdfast.keys.operators import OperatorsUnreadable
+from holdfast.keys.pins import PinsUnreadable
 from holdfast.local import program_logs, ticks
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.boot import boot_id
@@ -206,6 +209,7 @@ def run(
     *,
     before_bus: bool = False,
     on_hosts: bool = False,
+    writes_records: bool = False,
     rescued: standalone.Main | None = None,
 ) -> NoReturn:
     """Run a service to its end. Exit codes: 0 orderly, 1 crash, 2 configuration or environment.
@@ -213,6 +217,8 @@ def run(
     `before_bus`: main does not wait until the bus is connected (it awaits `rt.bus.ready` where it
     must), because something has to happen in time whether or not there is a bus.
     `on_hosts`: it has nothing to do on a witness.
+    `writes_records`: it refuses an outdated key folder, with which its peers keep the records
+    elsewhere. The other services start, so that running groups keep their lease and their checks.
     `rescued`: runs in place of `main` while the place has left its cluster for a rescue.
     A cluster file that cannot be used counts only if there never was one that could.
     """
@@ -226,6 +232,10 @@ def run(
             if rescued and (mark := standalone.mark_of(settings)):
                 with asyncio.Runner(loop_factory=Loop) as runner:
                     sys.exit(runner.run(standalone.serve(settings, mark, rescued)))
+            if writes_records:
+                # A damaged list is reported by the running service.
+                with contextlib.suppress(OperatorsUnreadable, PinsUnreadable):
+                    outdated.refuse(settings.secrets)
             config = in_use(
                 settings.config,
                 settings.place,

@@ -56,7 +56,7 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     That means nothing once that copy is removed."""
     differs_from: Annotated[str, Meta(max_length=36)] = ""
     keeps_mark: bool = False
-    """Its service knows `VolumeRecord.restoring`. An earlier version drops both when it writes."""
+    """For 1.1.0: always stored as true, or its service refuses a restore."""
     unrestored: bool = False
     """It was not in sync at the end of a restore, nor since. It may hold a part of the image."""
     restore_epoch: Epoch = 0
@@ -83,7 +83,7 @@ class AcceptedLoss(Bounded, frozen=True, kw_only=True):
     at: Annotated[str, Meta(max_length=40)] = ""
     """Wall time (RFC 3339) of its node, which alone may go by it: it holds `LOSS_VALID_FOR`."""
     clocks: Clocks | msgspec.UnsetType = msgspec.UNSET
-    """The node's clocks at the time `at`. An earlier version leaves them out."""
+    """The node's clocks at the time `at`. A stored record may lack them."""
 
 
 class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -118,7 +118,7 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     verified_at: Annotated[str, Meta(max_length=40)] = ""
     """Wall time (RFC 3339) at which all copies that were in sync had last been compared."""
     verify_monthly: bool = False
-    """Version 1.1.0 verifies a volume monthly only if this is set. Later versions always do."""
+    """For 1.1.0: always stored as true, or it does not verify the volume monthly."""
     repairing: Annotated[str, Meta(max_length=36)] = ""
     """The `instance` of the copy on whose node a repair has begun and not ended. Equal copies prove
     nothing meanwhile, because a crash in a repair may spread the damage."""

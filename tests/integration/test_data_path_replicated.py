@@ -14,7 +14,7 @@ import msgspec
 import pytest
 
 from holdfast.storage_replication import control
-from holdfast.storage_replication.control import Bounds, Failed, Promote, Verify
+from holdfast.storage_replication.control import Bounds, Failed, Promote, Repair, Verify
 from holdfast.storage_replication.engine.ports import (
     Differences,
     Frozen,
@@ -148,12 +148,14 @@ def test_verify_finds_bit_rot_and_repairs_it(tmp_path: Path) -> None:
         with replica.file.open("r+b") as file:
             file.seek(123 * 4096)
             file.write(b"rot")
-        for expected, repair in (([(123 * 4096, 4096)], True), ([], False)):
-            before = len(primary.happened(Differences))
-            primary.done(Verify(id=volume.id(), member="b", repair=repair))
-            volume.until(lambda: len(primary.happened(Differences)) > before, "verified")  # noqa: B023
-            assert primary.happened(Differences)[-1].ranges == expected
-            volume.until(lambda: primary.happened(Repaired), "repaired")
+        rotten = [(123 * 4096, 4096)]
+        primary.done(Verify(id=volume.id(), member="b"))
+        assert [found.ranges for found in primary.soon(Differences)] == [rotten]
+        primary.done(Repair(id=volume.id(), members=["b"], ranges=rotten, source="a", guarded=True))
+        primary.soon(Repaired)
+        primary.done(Verify(id=volume.id(), member="b"))
+        volume.until(lambda: len(primary.happened(Differences)) == 2, "verified")
+        assert primary.happened(Differences)[-1].ranges == []
         volume.same()
 
 

@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from holdfast import clock
-from holdfast.local.state_folder import ALIVE
 from holdfast.recovery.shell import role_endpoint
 from holdfast.timing import PROFILES
 from tests.support.balancer import balancer
@@ -122,19 +121,6 @@ async def test_the_answer_ends_with_the_lease(probed: Probed) -> None:
         assert asked_at < stops_at
         await asyncio.sleep(0.01)
     await until(lambda: not probed.endpoints(), what="the process ends")
-
-
-@pytest.mark.slow
-async def test_an_older_recovery_gets_the_port(probed: Probed) -> None:
-    await probed.alpha.end(signal.SIGKILL)
-
-    async def closed_for_it() -> bool:
-        (probed.alpha.folder / "state/recovery" / ALIVE).touch()
-        state = await probed.state()
-        assert state != "stopping", "it has waited for the end of the lease"
-        return not state
-
-    await eventually(closed_for_it, "the port is free", timeout=PROFILES[PROFILE].stall - 1)
 
 
 @pytest.mark.slow

@@ -130,7 +130,7 @@ async def test_a_longer_prefix_does_not_make_it_the_source(service):
 
 
 @pytest.mark.parametrize("how", ["stop", "sever", "keep"])
-async def test_what_an_earlier_version_left_as_the_primary_address_takes_nothing_along(how):
+async def test_an_adopted_address_that_is_the_primary_one_takes_nothing_along(how):
     ip("-4 address flush dev lan0")
     add(SERVICE)
     add(OWN)

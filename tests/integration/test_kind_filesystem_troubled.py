@@ -95,11 +95,8 @@ def shut_down(task):
         os.close(fd)
 
 
-@pytest.mark.parametrize("by", ["this version", "an earlier version"])
 @pytest.mark.parametrize("link", ["vanishes", "leads elsewhere"])
-def test_a_mount_is_known_whatever_becomes_of_its_link(task, tmp_path, by, link):
-    if by == "an earlier version":
-        (notes.folder(task) / "mounted.json").write_text(f'{{"device": "{task.device}"}}')
+def test_a_mount_is_known_whatever_becomes_of_its_link(task, tmp_path, link):
     with disk(tmp_path, name="other") as other:
         os.unlink(task.device)
         if link == "leads elsewhere":

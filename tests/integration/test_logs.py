@@ -8,10 +8,8 @@ import pytest
 import pytest_asyncio
 
 from holdfast.bus import subjects
-from holdfast.console.provision import credentials, operators
+from holdfast.console.provision import credentials
 from holdfast.console.sandbox.demo.processes import ask
-from holdfast.keys import operators as listed
-from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.logs import LogsReply, LogsRequest
 from tests.support.cluster import GROUP, RunningCluster, eventually
@@ -88,8 +86,6 @@ async def test_events_name_the_log_and_an_operator_reads_it(cluster):
 
 
 async def test_only_an_operators_signature_opens_a_log(cluster):
-    before = listed.read(cluster.local.secrets)
-    operators.save(cluster.local.secrets, replace(before, serial=before.serial + 1, unsigned=True))
     signers = [None]
     for user in ("failover_decider@witness", "web@witness", "reader"):
         bus = await cluster.local.connect(user)

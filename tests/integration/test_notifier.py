@@ -421,7 +421,7 @@ async def test_what_an_ended_notifier_left_is_told_at_once_and_before_what_is_ne
 ) -> None:
     bus, decider = await bus_as("notifier@alpha"), await bus_as("failover_decider@alpha")
     await ensure_streams(decider, len(decider.servers))
-    await bus.jetstream().add_consumer(  # as an earlier version made it
+    await bus.jetstream().add_consumer(  # stored with other settings
         subjects.EVENT_STREAM,
         ConsumerConfig(
             durable_name="notifier",

@@ -48,7 +48,7 @@ async def prepare(decider):
     await ensure_streams(decider, 1)
     with patient():
         await readers.ensure(decider, 1)
-    await jetstream.publish(decider, STATE, b"active", headers={}, timeout=10)
+    await readers.write_last_value(decider, "group/web", b"active", 0)
     for text in (b"first", b"second"):
         await jetstream.publish(decider, subjects.event("x"), text, headers={}, timeout=10)
 
@@ -139,9 +139,7 @@ async def test_a_flood_is_read_at_a_bounded_rate(server, buses, tmp_path):
         assert asyncio.get_running_loop().time() - began >= 5 * relay.WINDOW
 
 
-async def test_the_relay_begins_once_an_earlier_configuration_is_replaced(
-    make_nats, tmp_path, monkeypatch, caplog
-):
+async def test_the_relay_begins_once_the_bus_permits_it(make_nats, tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(relay, "REFUSED_AGAIN", 0.0)
     monkeypatch.setattr(relay, "DIAL_AGAIN", 0.05)
     present = authorization(USERS, tmp_path)

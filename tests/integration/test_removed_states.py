@@ -105,13 +105,9 @@ def present(world):
     return {*(f"group/{name}" for name in groups), *(f"node/{name}" for name in nodes)}
 
 
-@pytest.mark.parametrize("reserve", [False, True])
-async def test_a_new_leader_ends_the_states_that_an_earlier_version_has_left(
-    buses, world, tmp_path, monkeypatch, reserve
-):
+async def test_a_new_leader_ends_the_states_that_were_left_behind(buses, world, tmp_path):
     decider, reader = buses
-    monkeypatch.setattr(reserved, "in_use", lambda _: reserve)
-    settings = state_settings(1)
+    settings = reserved.settings(state_settings(1))
     del settings["allow_msg_ttl"]
     await jetstream.api(decider, "STREAM.CREATE.HA_STATE", settings, timeout=WITHIN)
     for name, data in LEFT_BEHIND.items():

@@ -100,7 +100,7 @@ def test_the_authority_lasts_as_long_as_what_it_signs(tmp_path: Path) -> None:
         certificates.renew(places, [], tmp_path, {})
 
 
-def test_a_renewal_makes_the_certificates_of_an_earlier_version_last(tmp_path):
+def test_a_renewal_makes_stored_certificates_of_825_days_last(tmp_path):
     file, keys = write_cluster_file(tmp_path, []), tmp_path / "keys"
 
     def init(flags):

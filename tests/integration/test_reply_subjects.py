@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from holdfast.bus import jetstream, readers, relay, reserved, subjects
-from holdfast.bus.errors import Conflict, StoreRefused
-from holdfast.bus.streams import ensure_streams
+from holdfast.bus.errors import BusUnavailable, Conflict, StoreRefused
+from holdfast.bus.streams import ensure_streams, state_settings, stream_settings
 from tests.support.buses import WITHIN, patient
 from tests.support.users import authorization, bus_as
 
@@ -63,10 +63,10 @@ async def buses(make_nats, tmp_path):
         await bus.close()
 
 
-async def prepare(decider, *, reserve=True):
+async def prepare(decider):
     with patient():
-        await ensure_streams(decider, 1, reserve=reserve)
-        await readers.ensure(decider, 1, reserve=reserve)
+        await ensure_streams(decider, 1)
+        await readers.ensure(decider, 1)
 
 
 async def consumer(bus, name, stream="HA_EVENTS", **config):
@@ -123,22 +123,24 @@ async def test_no_reply_of_the_server_deletes_a_stream_or_is_stored_as_a_record(
     assert b'"error"' not in (await decider.call(call, b"", timeout=WITHIN)).data
 
 
-async def test_records_are_kept_and_written_before_and_after_the_reservation(buses):
+async def test_records_that_were_stored_under_plain_subjects_are_kept(buses):
     decider, key = buses["failover_decider"], RECORDS["KV_ha_ownership"]
+    for settings in (*stream_settings(1), state_settings(1)):
+        await jetstream.api(decider, f"STREAM.CREATE.{settings['name']}", settings, timeout=WITHIN)
+    for subject in (key, subjects.state("group/web")):
+        assert await jetstream.publish(decider, subject, b"{}", headers={}, timeout=WITHIN) == 1
     heard = await buses["operator"].client.subscribe(subjects.STATES)
     await buses["operator"].flush()
-    record = state = 0
-    # An earlier version that leads takes the reservation back.
-    for reserve, wanted in ((False, False), (False, True), (True, True), (False, False)):
-        await prepare(decider, reserve=reserve)
-        record = await jetstream.compare_and_set(decider, key, b"{}", record, timeout=WITHIN)
-        with pytest.raises(Conflict):
-            await jetstream.compare_and_set(decider, key, b"{}", record - 1, timeout=WITHIN)
-        value = b"%d" % record
-        state = await readers.write_last_value(decider, "group/web", value, state, reserve=wanted)
-        assert await readers.read_last_value(decider, "group/web") == (value, state)
-        assert (await heard.next_msg(timeout=WITHIN)).data == value
-    assert (record, state) == (4, 4)
+    await prepare(decider)
+    with pytest.raises(Conflict):
+        await jetstream.compare_and_set(decider, key, b"{}", 0, timeout=WITHIN)
+    assert await jetstream.compare_and_set(decider, key, b"{}", 1, timeout=WITHIN) == 2
+    assert await readers.write_last_value(decider, "group/web", b"new", 1) == 2
+    assert await readers.read_last_value(decider, "group/web") == (b"new", 2)
+    assert (await heard.next_msg(timeout=WITHIN)).data == b"new"
+    # For 1.1.0: it tries the plain subject first, and must be told at once that nobody listens.
+    with pytest.raises(BusUnavailable):
+        await jetstream.publish(decider, key, b"{}", headers={}, timeout=WITHIN)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import contextlib
 import msgspec
 import pytest
 
-from holdfast.bus import jetstream
+from holdfast.bus import jetstream, reserved
 from holdfast.bus.bus import Bus, BusError, BusTimeout, BusUnavailable
 from holdfast.bus.errors import Conflict, StoreRefused
 from holdfast.bus.store import OWNERSHIP_STREAM, OwnershipStore, ensure_streams, move_stream_leaders
@@ -39,7 +39,8 @@ async def elected(bus: Bus, stream: str) -> str:
 
 
 async def test_streams_are_made_once_and_corrected(bus: Bus) -> None:
-    wanted = {settings["name"]: settings for settings in stream_settings(3)}
+    events, *buckets = stream_settings(3)
+    wanted = {one["name"]: one for one in (events, *map(reserved.settings, buckets))}
     for name, settings in wanted.items():
         info = await led(bus, name)
         assert {key: info["config"].get(key, False) for key in settings} == settings
@@ -142,7 +143,11 @@ async def test_watch_rejects_what_is_not_a_record(bus: Bus) -> None:
         ("ledger", b"", {"KV-Operation": "DEL"}),
     ):
         await jetstream.publish(
-            bus, f"$KV.ha_ownership.{key}", value, headers={"X": "y"} | headers, timeout=WITHIN
+            bus,
+            reserved.subject(f"$KV.ha_ownership.{key}"),
+            value,
+            headers={"X": "y"} | headers,
+            timeout=WITHIN,
         )
     await store.compare_and_set(record(1, "good"), 0, timeout=WITHIN)
     await until(lambda: len(seen) == 1)

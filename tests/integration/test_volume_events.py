@@ -3,9 +3,6 @@
 import asyncio
 import contextlib
 
-import pytest
-
-from holdfast.bus import stored_events
 from holdfast.bus.debts import Debts
 from holdfast.bus.streams import ensure_streams
 from holdfast.local.stopping import end
@@ -16,7 +13,6 @@ from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.reports import created, set_changed
 from holdfast.volumes import VolumeStore
 from tests.support.buses import WITHIN, patient
-from tests.support.events import draft
 from tests.support.record import assert_whole, stored
 from tests.support.users import authorization, bus_as
 from tests.support.volume_bucket import FIRST
@@ -109,21 +105,3 @@ async def test_another_host_tells_what_a_lost_one_has_stored_and_its_return_repe
         await asyncio.wait_for(seen.loaded.wait(), WITHIN)
         await end(watch)
         assert [event.id for event in log if store.owes(event.id)] == [last.id]
-
-
-@pytest.mark.slow
-async def test_a_bus_that_forbids_the_lookup_does_not_hold_up_the_spool(
-    make_nats, tmp_path, monkeypatch
-):
-    """Version 1.0.0 did not permit a storage service to read the event log."""
-    monkeypatch.setattr(stored_events, "TIMEOUT", 1.0)
-    monkeypatch.setattr(stored_events.RetryWindow.__init__, "__defaults__", (0.0,))
-    consume = '"$JS.API.CONSUMER.CREATE.HA_EVENTS.>"'
-    permissions = authorization(USERS, tmp_path).replace(consume, '"none"')
-    async with connected(make_nats, tmp_path, permissions) as (alpha, _, decider):
-        await write_and_die(Storage(alpha, tmp_path, "alpha"))
-        async with Storage(alpha, tmp_path, "alpha").running() as returned:
-            returned.outbox.emit(draft(1))
-        log = await stored(decider)
-        assert len(log) == 3
-        assert_whole(log)

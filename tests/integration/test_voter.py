@@ -200,8 +200,7 @@ async def test_a_memory_of_unknown_profile_may_have_promised_for_the_longest(
     votes.remembers("a", pledged=False)
     voter = await votes.start("a")
     assert voter.state.ready_at == voter.state.started + LONGEST_TTL
-    unnamed = claim(1, voters=[])
-    assert (await ask(bus, "a", unnamed)).granted, "hands of that version name no voters"
+    assert not (await ask(bus, "a", claim(1, voters=[]))).granted
 
 
 async def test_a_voter_votes_among_the_voters_of_its_memory_whatever_the_file_says(

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from tests.released import each
-from tests.released.cluster import eventually, holdfast, opened, output
+from tests.released.cluster import eventually, holdfast, opened
 
 
 def expected(archive, name):
@@ -35,16 +35,17 @@ def test_the_stored_clusters_of_a_release_open_whole(archive, tmp_path):
 
 
 @each("archive", "state.tar.xz", "applied.tar.xz")
-def test_every_journal_replays(archive, tmp_path):
+def test_every_journal_is_read_and_names_the_version_that_replays_it(archive, tmp_path):
     unpack = ["tar", "-xJof", archive, "-C", tmp_path, "--wildcards", "*.inputs"]
     subprocess.run(unpack, check=True, timeout=60)
     command = ("audit", "replay", "--offline", "--journal", tmp_path)
-    assert re.search("The same(, byte for byte| rules, targets and epochs)", output(*command))
-    report = json.loads(output(*command, "--json"))
+    done = holdfast(*command, "--json")
+    report = json.loads(done.stdout)
     segments = [segment for journal in report["journals"] for segment in journal["segments"]]
-    assert len(report["journals"]) == 3
+    assert (done.returncode, len(report["journals"])) == (2, 3)
     assert sum(segment["made"] for segment in segments) > 0
-    assert (report["same"], report["readable"]) == (True, True)
+    assert not any(segment["problem"] or segment["replayed"] for segment in segments)
+    assert f"version {segments[0]['version']}" in holdfast(*command).stdout
 
 
 def check_entries_and_events(cluster, archive):

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from holdfast.bus import jetstream, readers, streams
+from holdfast.bus import jetstream, readers, reserved, streams
 from holdfast.bus.bus import Bus
 from holdfast.bus.errors import BusError, Conflict, StoreRefused
 from holdfast.bus.store import OwnershipStore
@@ -41,7 +41,7 @@ async def make_bus() -> AsyncIterator[MakeBus]:
 
 
 async def ungated(_subject, _headers, _body, request, handler):
-    """In place of a gate, for a test that answers as a service of an earlier version does."""
+    """Pass every request on, for a test in which signatures do not matter."""
     return await handler(request)
 
 
@@ -98,7 +98,7 @@ async def routed(bus: Bus, subject: str) -> None:
 async def writable(bus: Bus, *buckets: str) -> None:
     """As `routed`, for new buckets."""
     for bucket in buckets:
-        await routed(bus, f"$KV.{bucket}.none")
+        await routed(bus, reserved.subject(f"$KV.{bucket}.none"))
 
 
 async def written(store: OwnershipStore, record: OwnershipRecord, revision: int) -> int:

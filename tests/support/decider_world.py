@@ -163,8 +163,6 @@ class Host:
     booted: float | None = None
     """When it booted, if its monitor says so."""
     watchdog: WatchdogReport | None = None
-    looks: bool = False
-    """Whether its hands know the question whether they could run a group, or stop it."""
     instances: dict[str, Instance] = field(default_factory=dict)
     """By group, the host's instance of the service that the group follows."""
     local_data: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -174,8 +172,6 @@ class Host:
     done: dict[str, OrderReply] = field(default_factory=dict)
     configuration: int = 0
     """The one that its hands have taken over."""
-    follows: bool = True
-    """Whether its hands know that there are such."""
     work_until: float | None = None
     """Until when work on the network is announced, as the leader told it."""
     off: str = ""
@@ -430,8 +426,11 @@ class World:
         new = self._next_revision()
         self.records[record.group] = (record, new)
         self.feed(name, WriteDone(record, "written", new))
+        # A writer that was restarted meanwhile learns of its write from the watch, like the others.
+        writer = self.deciders.get(name)
+        restarted = writer is not None and writer.started >= self.now - DELAY
         for other in self.deciders:
-            if other != name and other not in self.lagging:
+            if (other != name or restarted) and other not in self.lagging:
                 self.after(DELAY, lambda other=other: self.feed(other, RecordSeen(record, new)))  # type: ignore[misc]
 
     def _next_revision(self) -> int:
@@ -571,9 +570,7 @@ class World:
             watchdog=host.watchdog,
             leaving=host.leaving,
             booting=host.booting,
-            looks=host.looks,
             configuration=host.configuration,
-            follows=host.follows,
             lease_until=host.lease.valid_until,
             lease_kept_for=host.lease.kept_for,
         )

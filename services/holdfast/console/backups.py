@@ -18,6 +18,7 @@ from holdfast.config import ClusterFile
 from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy import custody
 from holdfast.console.deploy.home import SETTINGS
+from holdfast.console.provision import conversion
 from holdfast.console.provision.backup import (
     CLUSTER,
     CONFIGURATIONS,
@@ -40,7 +41,7 @@ from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"
 HEADS = f"{SECRETS}heads.json"
-"""Beside the public keys, since earlier versions refuse a backup with a new name at its top."""
+"""Beside the public keys, since a backup with an unknown name at its top is refused."""
 
 
 async def write_backup(bus: Bus, where: Target, file: Path, event_log: Path) -> Manifest:
@@ -131,6 +132,17 @@ async def _write_event_log(bus: Bus, path: Path) -> int:
             file.write(stored.raw + b"\n")
             count += 1
     return count
+
+
+def with_current_keys(found: Backup) -> Backup:
+    """Return the backup with its key folder in the present form."""
+    keys = {
+        name.removeprefix(SECRETS): content
+        for name, content in found.files.items()
+        if name.startswith(SECRETS)
+    }
+    lists = {SECRETS + name: content for name, content in conversion.new_lists(keys).items()}
+    return msgspec.structs.replace(found, files=found.files | lists)
 
 
 def all_files(found: Backup) -> dict[str, bytes]:

@@ -139,11 +139,7 @@ class _Follower:
         return reply
 
     def _unanswered(self) -> Result:
-        cure = (
-            f"see `holdfast status` for whether {self._node} is up. If its version is before "
-            "0.6.0, run `holdfast upgrade`. In a manual setup, run `holdfast bus-config` on every "
-            "place and restart its nats-server: recovery needs a permission that is new in 0.6.0"
-        )
+        cure = f"see `holdfast status` for whether {self._node} is up"
         return Result(
             outcome="cannot", reason=f"recovery on {self._node} does not answer", cure=cure
         )

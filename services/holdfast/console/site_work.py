@@ -110,7 +110,7 @@ async def _require_promise(bus: Bus, problem: str = "") -> None:
     status = await read_status(bus, LEADER_WITHIN)
     if problem or unpromised(status) or not any(mark.hosts for mark in status.marks):
         problem = "the voters have not promised the distant host its lease for that time"
-        cure = "see `holdfast status`; most voters and that host must run version 1.1 or later"
+        cure = "see `holdfast status`; most voters and that host must be reachable"
         raise HoldfastError(problem, place="--main-site", cure=cure)
 
 

@@ -9,4 +9,4 @@ from holdfast.service import run
 if __name__ == "__main__":
     # Every lease is renewed through the nats-server, and every place has a decider.
     with program_locked(Path(sysconfig.get_path("scripts"), "nats-server")):
-        run("failover_decider", main, rescued=rescues.main)
+        run("failover_decider", main, writes_records=True, rescued=rescues.main)

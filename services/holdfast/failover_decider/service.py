@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from holdfast import clock
 from holdfast.applied.cluster_file import Watched
-from holdfast.bus import relay, reserved, subjects
+from holdfast.bus import relay, subjects
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.debts import Debts
 from holdfast.bus.store import OwnershipStore
@@ -45,7 +45,6 @@ from holdfast.failover_decider.shell.buckets import (
     Buckets,
     joined_voters,
     keep_to_voters,
-    reserve_when_due,
 )
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.device_times import DeviceTimes
@@ -121,7 +120,6 @@ class Decider:
             memory,
             self._voter.ask_others,
             voters,
-            lambda: reserved.in_use(runtime.secrets),
             lambda: joined_voters(runtime),
         )
         self._effects = Effects(
@@ -212,7 +210,6 @@ class Decider:
         checks.start()
         self._rt.spawn(self._watch_cluster_file(checks), "cluster file")
         self._rt.spawn(self._configurations.keep(), "configurations")
-        rt.spawn(reserve_when_due(rt, self._buckets, lambda: self._state.leading), "reserve")
         keeping = keep_to_voters(self._rt, self._buckets, lambda: self._state.leading)
         self._rt.spawn(keeping, "keepers of the streams")
         self._rt.spawn(

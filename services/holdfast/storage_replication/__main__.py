@@ -4,4 +4,4 @@ from holdfast.service import run
 from holdfast.storage_replication import rescue
 from holdfast.storage_replication.service import main
 
-run("storage_replication", main, on_hosts=True, rescued=rescue.main)
+run("storage_replication", main, on_hosts=True, writes_records=True, rescued=rescue.main)

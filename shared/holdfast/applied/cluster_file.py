@@ -93,7 +93,7 @@ def _new_conflicts(cluster: ClusterFile, folder: Path) -> list[Problem]:
     if found and (last := recall(folder)) is not None:
         known = claims.problems(last)
         return [one for one in found if one not in known]
-    # An early version kept no file, and a service may be new on a place that is not.
+    # A service may be new on a place that is not.
     ran = any(one.name != LOCK for one in folder.glob("*")) or any(folder.parent.glob(f"*/{KEPT}"))
     return [] if ran else found
 

@@ -61,7 +61,7 @@ FLUSH_TIMEOUT = 10
 MAX_QUEUED_MESSAGES = 4096
 MAX_QUEUED_BYTES = 16 * 1024 * 1024
 ACCEPTS_GZIP = {"Accept-Encoding": "gzip"}
-"""The header of a request whose reply may be compressed. Askers of 1.1.0 do not send it."""
+"""The header of a request whose reply may be compressed. For 1.1.0: its askers do not send it."""
 FAILED = "Holdfast-Failed"
 """The header of a `Refused` that stands for RequestFailed. Its value is the remedy."""
 _log = logging.getLogger("holdfast.bus")
@@ -159,7 +159,7 @@ class Bus(Connection):
         answer = await self.call(subject, payload, timeout=timeout, headers=headers)
         challenge = decode(answer.data, _challenge_decoder)
         if isinstance(challenge, Bad):
-            return answer  # of a service of an earlier version, which has acted
+            return answer  # a refusal
         headers = signer.headers(subject, payload, challenge.challenge) | ACCEPTS_GZIP
         return await self.call(subject, payload, timeout=timeout, headers=headers)
 

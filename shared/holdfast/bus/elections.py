@@ -155,7 +155,7 @@ async def survey(client: Client) -> tuple[dict[str, str], dict[str, list[Member]
     await client.flush()
     await asyncio.sleep(ANSWER_WITHIN)
     if client.last_error is not None:
-        raise client.last_error  # a configuration of an earlier version does not permit it
+        raise client.last_error
     answers = []
     for _ in range(inbox.pending_msgs):
         with contextlib.suppress(msgspec.DecodeError):  # such as the status `no responders`

@@ -31,7 +31,7 @@ def encode(message: msgspec.Struct, subject: str, limit: int = MAX_COMPRESSED_BY
 
 
 def encode_small(message: msgspec.Struct, subject: str) -> bytes:
-    """Return a payload that 1.1.0 can read if abridging achieves that. Raises MessageTooLarge."""
+    """For 1.1.0: return a payload that it can read, abridged if needed. Raises MessageTooLarge."""
     text = msgspec.json.encode(message)
     if len(text) <= MAX_MESSAGE_BYTES:
         return text

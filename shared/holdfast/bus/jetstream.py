@@ -11,7 +11,7 @@ import msgspec
 
 from holdfast.bus import reserved
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import BadReply, BusError, BusUnavailable, Conflict, StoreRefused
+from holdfast.bus.errors import BadReply, BusError, Conflict, StoreRefused
 from holdfast.bus.subjects import stream_of
 
 _WRONG_REVISION = (10071, 10164)
@@ -50,11 +50,8 @@ async def compare_and_set(
     """
     headers = {"Nats-Expected-Last-Subject-Sequence": str(revision)}
     try:
-        # Our own server says at once that nobody listens, as is so if the stream is reserved.
-        with contextlib.suppress(BusUnavailable):
-            return await publish(bus, subject, payload, headers=headers, timeout=timeout)
-        other = reserved.subject(subject)
-        return await publish(bus, other, payload, headers=headers, timeout=timeout)
+        address = reserved.subject(subject)
+        return await publish(bus, address, payload, headers=headers, timeout=timeout)
     except StoreRefused as error:
         if error.code not in _WRONG_REVISION:
             raise

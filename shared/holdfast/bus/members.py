@@ -93,18 +93,10 @@ async def system_account(servers: list[str], secrets: Path) -> AsyncIterator[Cli
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:
-    """Servers of earlier versions know no password but the route token."""
     try:
-        token, password = route_tokens.read(secrets).own, pins.system_token(secrets)
+        password = pins.system_token(secrets) or route_tokens.read(secrets).own
     except HoldfastError as error:
         raise _unavailable(error) from error
-    if password is not None:
-        with suppress(BusUnavailable):
-            return await _connect_with(password, servers, secrets)
-    return await _connect_with(token, servers, secrets)
-
-
-async def _connect_with(password: str, servers: list[str], secrets: Path) -> Client:
     client = FailFastClient()
     try:
         async with asyncio.timeout(CONNECT_WITHIN):
@@ -119,7 +111,7 @@ async def _connect_with(password: str, servers: list[str], secrets: Path) -> Cli
                 error_cb=_quiet,
             )
     except (OSError, TimeoutError, nats.errors.Error) as error:
-        # It keeps the socket of a server that did not greet; older versions fail if it has none.
+        # nats-py keeps the socket of a server that did not greet, and may fail if it has none.
         with suppress(Exception):
             await asyncio.wait_for(client.close(), ANSWER_WITHIN)
         raise _unavailable(error) from error

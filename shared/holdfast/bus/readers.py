@@ -14,7 +14,7 @@ import nats.errors
 
 from holdfast.bus import jetstream, reserved, subjects
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import BusUnavailable, StoreRefused
+from holdfast.bus.errors import StoreRefused
 from holdfast.bus.streams import CALL_TIMEOUT, ensure_states
 from holdfast.bus.subjects import EVENT_STREAM, READER_CONSUMER
 from holdfast.events import CONTENT_TYPE
@@ -27,12 +27,9 @@ LAST_VALUE_LINGERS = 5
 _NOTHING_THERE = 10037
 
 
-async def ensure(bus: Bus, voters: int, *, reserve: bool = False) -> None:
-    """Make the stream of last values and the consumer, if they are missing. Raises a BusError.
-
-    `reserve`: see `holdfast.bus.reserved`.
-    """
-    await ensure_states(bus, voters, reserve=reserve)
+async def ensure(bus: Bus, voters: int) -> None:
+    """Make the stream of last values and the consumer, if they are missing. Raises a BusError."""
+    await ensure_states(bus, voters)
     config = {
         "durable_name": READER_CONSUMER,
         "description": "for programs that connect as reader",
@@ -72,7 +69,7 @@ async def read_last_value(bus: Bus, entity: str) -> tuple[bytes | None, int]:
 
 
 async def write_last_value(
-    bus: Bus, entity: str, value: bytes, revision: int, *, reserve: bool = False, last: bool = False
+    bus: Bus, entity: str, value: bytes, revision: int, *, last: bool = False
 ) -> int:
     """Replace the value at `revision`, and return the new revision. Raises a BusError.
 
@@ -82,12 +79,8 @@ async def write_last_value(
     headers = {"Nats-Expected-Last-Subject-Sequence": str(revision), **content}
     if last:
         headers["Nats-TTL"] = str(LAST_VALUE_LINGERS)
-    if reserve:
-        with contextlib.suppress(BusUnavailable):  # the stream is not reserved yet
-            written = await jetstream.publish(
-                bus, reserved.subject(plain), value, headers=headers, timeout=TIMEOUT
-            )
-            with contextlib.suppress(nats.errors.Error):  # subscribers may miss a message
-                await bus.client.publish(plain, value, headers=content)
-            return written
-    return await jetstream.publish(bus, plain, value, headers=headers, timeout=TIMEOUT)
+    address = reserved.subject(plain)
+    written = await jetstream.publish(bus, address, value, headers=headers, timeout=TIMEOUT)
+    with contextlib.suppress(nats.errors.Error):  # subscribers may miss a message
+        await bus.client.publish(plain, value, headers=content)
+    return written

@@ -4,8 +4,7 @@ The sender first says in a header that it can sign. The receiver answers with a 
 sender repeats the request with a signature of cluster, subject, challenge and body.
 
 A challenge exists only in the memory of the process that made it, and counts once. So a captured
-request is useless there, after a restart, and at another leader, whatever the wall clocks say. A
-service of an earlier version ignores the header and acts on the first message.
+request is useless there, after a restart, and at another leader, whatever the wall clocks say.
 """
 
 import logging
@@ -113,7 +112,7 @@ class Gate:
     """For `Bus.serve`: passes a change on only with its signer's name and its proof in it.
 
     `addressed` tells whether this process is the one to answer a change. The others must not send a
-    challenge: the one that is meant may be of an earlier version, and would then act twice.
+    challenge, because the sender signs only the first that it gets.
     """
 
     def __init__(
@@ -137,12 +136,9 @@ class Gate:
             return None
         try:
             signed = _read(headers)
-            if signed is None:
-                admitted = self._unsigned(request)
-            elif not signed.challenge:
+            if not signed.challenge:
                 return Challenge(challenge=self._challenges.issue(monotonic()))
-            else:
-                admitted = self._verified(subject, signed, body, request)
+            admitted = self._verified(subject, signed, body, request)
         except NotAdmitted as error:
             self._receiver.rejects.reject(subject, error.kind, str(error))
             return self._refusal(request, str(error), transient=error.kind == "stale")
@@ -151,16 +147,6 @@ class Gate:
             where = f"{error.place} on {self._receiver.place}"
             return self._refusal(request, f"{where}: {error.problem}: {error.cure}")
         return await handler(admitted)
-
-    def _unsigned(self, request: msgspec.Struct) -> msgspec.Struct:
-        if not operators.read(self._receiver.secrets).unsigned:
-            cure = "use `holdfast` of the cluster's version, with an operator's folder"
-            raise NotAdmitted("this cluster accepts only signed requests", cure)
-        if _own_key(request) is not None:
-            return request
-        assert isinstance(request, Change), request
-        name = proofs.marked(request.operator or operators.OPERATOR, proofs.UNSIGNED)
-        return replace(request, operator=name, proof=UNSET)
 
     def _verified(
         self, subject: str, signed: Signed, body: bytes, request: msgspec.Struct
@@ -231,8 +217,7 @@ class Gate:
     def _refusal(
         self, request: msgspec.Struct, reason: str, *, transient: bool = False
     ) -> msgspec.Struct:
-        """In the form that the sender expects, of whichever version."""
-        reason = reason
+        """Return the refusal in the form that the sender expects."""
         if isinstance(request, VolumeRequest):
             return VolumeAnswer(ok=False, text=reason)
         if isinstance(request, ViewRequest):
@@ -244,9 +229,10 @@ class Gate:
         return Refused(reason=reason, transient=transient)
 
 
-def _read(headers: Mapping[str, str]) -> Signed | None:
+def _read(headers: Mapping[str, str]) -> Signed:
     if HEADER not in headers:
-        return None
+        cure = "use `holdfast` with an operator's folder"
+        raise NotAdmitted("this cluster accepts only signed requests", cure)
     try:
         return msgspec.json.decode(headers[HEADER], type=Signed)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

@@ -9,10 +9,7 @@ names. Permissions cannot prevent that, so the harmful subjects are put out of r
   send the destructive calls to a subject on which nobody listens.
 """
 
-from pathlib import Path
 from typing import Any
-
-from holdfast.keys import operators
 
 PREFIX = "_R_.ha."
 DISABLED_CALLS = (
@@ -43,18 +40,6 @@ def settings(stream: dict[str, Any]) -> dict[str, Any]:
         "subjects": [subject(one) for one in stream["subjects"]],
         "subject_transform": {"src": subject(">"), "dest": ">"},
     }
-
-
-def in_use(secrets: Path) -> bool:
-    """Whether the streams of records are to be reserved.
-
-    Earlier versions write to the plain subjects only. A cluster can hold one of them, or go back
-    to one, for as long as the cluster accepts unsigned requests.
-    """
-    try:
-        return not operators.read(secrets).unsigned
-    except operators.OperatorsUnreadable:
-        return False  # every version can write then
 
 
 def system_mappings() -> dict[str, str]:

@@ -28,7 +28,7 @@ def refusing(secrets: Path) -> type[ssl.SSLObject]:
             shown, listed = self.getpeercert(True) or b"", current.get()
             if shown == _own_certificate(secrets):
                 return
-            if listed and listed.revoked and pins.pin_of(shown) in listed.revoked:
+            if listed.revoked and pins.pin_of(shown) in listed.revoked:
                 raise ssl.SSLError(ssl.SSL_ERROR_SSL, "the server's certificate is revoked")
             self._checked = float("-inf")
             self._refuse_shut_out()
@@ -40,7 +40,7 @@ def refusing(secrets: Path) -> type[ssl.SSLObject]:
 
         def _refuse_shut_out(self) -> None:
             listed = current.get()
-            if listed and listed.shut_out and (place := common_name(self)) in listed.shut_out:
+            if listed.shut_out and (place := common_name(self)) in listed.shut_out:
                 raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"{place} is shut out")
             self._checked = clock.monotonic()
 

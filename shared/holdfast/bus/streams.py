@@ -108,10 +108,10 @@ def state_settings(replicas: int) -> dict[str, Any]:
     }
 
 
-async def ensure_states(bus: Bus, voters: int, *, reserve: bool = False) -> None:
+async def ensure_states(bus: Bus, voters: int) -> None:
     """Create the stream of last values, or correct it. Once; raises a BusError."""
     settings = state_settings(replicas(voters))
-    await _ensure(bus, reserved.settings(settings) if reserve else settings, "")
+    await _ensure(bus, reserved.settings(settings), "")
 
 
 async def ensure_streams(
@@ -119,7 +119,6 @@ async def ensure_streams(
     voters: int,
     *,
     known: dict[str, str] | None = None,
-    reserve: bool = False,
     timeout: float = 60.0,
 ) -> dict[str, str]:
     """Create the streams, or bring them back to what they must be. Idempotent.
@@ -127,14 +126,13 @@ async def ensure_streams(
     `voters`: how many places have a vote, and so JetStream (`holdfast.bus.members`).
     `known`: when each bucket was made, by its stream, as somebody remembers; none is made in the
     place of one of these. Returns the same of those that are there now.
-    `reserve`: keep replies out of the buckets (`holdfast.bus.reserved`).
     Tries again while the cluster is still forming, for `timeout` seconds; then raises the last
     BusError. Raises BucketsLost.
     """
     made = {}
     for plain in stream_settings(replicas(voters)):
         name = plain["name"]
-        settings = reserved.settings(plain) if reserve and name != EVENT_STREAM else plain
+        settings = plain if name == EVENT_STREAM else reserved.settings(plain)
         remembered = (known or {}).get(name, "")
         deadline = asyncio.get_running_loop().time() + timeout
         while True:
@@ -211,7 +209,7 @@ async def move_stream_leaders(bus: Bus, away_from: set[str]) -> None:
     """
     for name in (VOLUMES_STREAM, OWNERSHIP_STREAM, EVENT_STREAM):
         await _move(bus, name, away_from)
-    # Nothing rests on it, and a bus configuration of an earlier version does not allow it.
+    # Nothing rests on this stream, so a failure does not count.
     with contextlib.suppress(BusError):
         await _move(bus, STATE_STREAM, away_from)
 

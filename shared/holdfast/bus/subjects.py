@@ -63,7 +63,7 @@ def command(node: str, service: str) -> str:
 
 
 def flush(node: str) -> str:
-    """Where one node's recovery is asked to flush a group. Version 1.1.0 does not listen."""
+    """Where one node's recovery is asked to flush a group. For 1.1.0: it does not listen."""
     return command(node, "flush")
 
 
@@ -83,7 +83,7 @@ def storage_admin(node: str) -> str:
 
 
 def recovery_admin(node: str) -> str:
-    """Where operators' requests to one node's recovery go. Earlier versions do not listen."""
+    """Where operators' requests to one node's recovery go."""
     return f"ha.admin.recovery-{node}"
 
 
@@ -93,7 +93,7 @@ def decider_admin(place: str) -> str:
 
 
 def audit(place: str) -> str:
-    """Where `holdfast audit` asks one place's notifier. Earlier versions do not listen there."""
+    """Where `holdfast audit` asks one place's notifier."""
     return f"ha.admin.audit-{place}"
 
 

@@ -126,12 +126,8 @@ class OverBus:
         answer = await self.ask(place, PortsQuestion("cure", attempts[:MOST_ATTEMPTS]))
         return answer.cure
 
-    async def takes_part(self, place: str) -> bool:
-        """Whether the place answers, and has version 1.1.0 or later."""
-        return await self.ask(place, PortsQuestion("knock", [])) is not _NO_ANSWER
-
     async def ask(self, place: str, question: PortsQuestion) -> PortsAnswer:
-        """The answer is empty if the place is silent, or has a version before 1.1.0."""
+        """The answer is empty if the place is silent."""
         within = KNOCKS_WITHIN if question.step == "knock" else ANSWER_WITHIN
         request = ClockRequest(place=place, ports=question)
         try:

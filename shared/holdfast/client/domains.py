@@ -26,7 +26,7 @@ async def define(bus: Bus, node: str, xml: str, operator: str) -> None:
         await bus.request(subject, offer, Acknowledged, timeout=OFFER_WITHIN)
         reply = await bus.request(subject, request, Acknowledged | Refused, timeout=DEFINE_WITHIN)
     except BusError as error:
-        cure = f"see `holdfast status` for whether {node} is up and has 0.7.0, and try again"
+        cure = f"see `holdfast status` for whether {node} is up, and try again"
         raise Unreachable(error.problem, place=place, cure=cure) from error
     if isinstance(reply, Refused):
         raise HoldfastError(reply.reason, place=place, cure="correct that, and try again")

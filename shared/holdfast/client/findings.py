@@ -156,15 +156,10 @@ def why_not_in_force(reply: StatusReply, incident: str) -> str:
     mark = next((mark for mark in reply.marks if mark.incident == incident), None)
     if mark is None:
         return "the announcement is not stored yet; check `holdfast maintenance list`"
-    if not mark.network:
-        return (
-            "the leading decider runs an older version, and began cluster maintenance instead: "
-            "end that with `holdfast maintenance off`, and upgrade every place first"
-        )
     short = ", ".join(unpromised(reply))
     return (
         f"the lease of {short} ends earlier, because no majority of the voters extended it: they, "
-        "or recovery there, are unreachable or run an older version; see `holdfast status`"
+        "or recovery there, are unreachable; see `holdfast status`"
         if short
         else ""
     )

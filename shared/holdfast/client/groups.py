@@ -174,7 +174,7 @@ async def _begin(
     """
     if group := as_requested(before, request):
         return group
-    # The leader checks this too, unless it runs 1.1.0.
+    # For 1.1.0: its leader does not check this.
     if request.seen and (change := describe_change(before, {request.group: request.seen})):
         return Refused(reason=change, code=Code.MOVED_MEANWHILE.value)
     reply = await ask_with_retries(bus, request, timeout)

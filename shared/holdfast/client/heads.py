@@ -17,10 +17,7 @@ from holdfast.wire.audit import MOST_LOSSES, Head, Heads, HeadsRequest, LossReco
 
 TIMEOUT = 8.0
 """Seconds; longer than a notifier waits for the record."""
-NOBODY = (
-    "run a notifier of version 0.5.0 or later; after an upgrade by hand, renew each nats-server's "
-    "configuration with `holdfast bus-config`"
-)
+NOBODY = "start a notifier; `holdfast status` shows which places are up"
 
 
 async def ask(bus: Bus, places: Iterable[str]) -> list[Heads]:

@@ -31,10 +31,7 @@ async def record(bus: Bus, cluster: ClusterFile, command: str, **about: str) -> 
             )
             if isinstance(reply, LossRecorded) or reply.transient:
                 return
-    cure = (
-        "see `holdfast status`, correct that, and run this command again; "
-        "a notifier of 0.8 or earlier needs `holdfast upgrade` first"
-    )
+    cure = "see `holdfast status`, correct that, and run this command again"
     raise HoldfastError("is done, but no notifier has recorded it", place=command, cure=cure)
 
 

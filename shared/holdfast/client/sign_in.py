@@ -52,8 +52,6 @@ class Person(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     may: Right
     grant: WebGrant | UnsetType = UNSET
-    signed: bool = True
-    """False after a link of an earlier version, which has no grant to sign requests with."""
 
 
 def hashed(password: str) -> str:
@@ -130,9 +128,9 @@ def claim_of(
 def person_of(claim: Claim, cluster: ClusterFile, listed: Operators) -> Person | None:
     """None if the password behind the claim has changed, its key is retired, or the user gone."""
     for _, key in listed.bus_keys():
-        if claim.basis == basis_of(key) and (claim.grant is UNSET or claim.grant.key == key):
+        if claim.basis == basis_of(key) and claim.grant is not UNSET and claim.grant.key == key:
             name = listed.name_for(key, claim.name)
-            return Person(name=name, may="act", grant=claim.grant, signed=claim.grant is not UNSET)
+            return Person(name=name, may="act", grant=claim.grant)
     user = (cluster.web or Web()).users.get(claim.name)
     if user is None or claim.basis != basis_of(user.password):
         return None

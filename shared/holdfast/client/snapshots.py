@@ -31,7 +31,7 @@ ASK_TIMEOUT = 5.0
 CHANGE_TIMEOUT = 60.0 + FLUSH_WITHIN
 FIRST_POLL, POLL = 0.05, 0.5
 STALLED_AFTER = 120.0
-SILENT = "its storage service does not answer, or is of a version before 0.6.0"
+SILENT = "its storage service does not answer"
 
 
 class NoImage(HoldfastError):
@@ -148,6 +148,7 @@ def warn(node: str, suspect: str) -> None:
 def warn_unflushed(image: Snapshot | Manifest) -> None:
     """Say on standard error if the image may lack the latest writes."""
     if not image.flushed:
+        # For 1.1.0: it has no flush.
         earlier = f"{image.node} still has version 1.1.0, which does not flush a running group"
         problem = image.flush_problem or earlier
         terminal.warn(f"warning: the image may lack the latest writes: {problem}")

@@ -21,7 +21,7 @@ def refused(cluster: ClusterFile, in_use: ClusterFile | None = None) -> list[Pro
     """Return the weaknesses as problems if the file says `enforce`.
 
     This is never asked when a file is loaded, so a weak cluster goes on. A weakness that an
-    enforcing file `in_use` has already, which an earlier version missed, prevents no change.
+    enforcing file `in_use` has already prevents no change.
     """
     if cluster.cluster.admission != "enforce":
         return []

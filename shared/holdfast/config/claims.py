@@ -1,6 +1,6 @@
 """The rule for claims: one thing has one resource, and no resource has a place's address. Pure.
 
-`problems` refuses a file before it is put to use. Earlier versions accepted most such files, and a
+`problems` refuses a file before it is put to use. An applied one may have such problems, and a
 cluster that runs one must still start: loading refuses only `never_accepted`.
 """
 

@@ -117,7 +117,6 @@ class Cluster(Section, frozen=True, kw_only=True):
     fence_window: Positive = 60.0
     admission: Literal["warn", "enforce"] = "warn"
     group_port: Port | None = None
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     next_voters: Annotated[list[Name], Meta(min_length=3, max_length=MAX_NODES)] | UnsetType = UNSET
     early_elections: bool | UnsetType = UNSET
     migration_port: Port | UnsetType = UNSET
@@ -147,7 +146,6 @@ class FenceDevice(Section, frozen=True, kw_only=True):
     options: dict[str, str] = {}
     secret_file: str | None = None
     timeout: Positive = 20.0
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     accept_unproven_off: bool | UnsetType = UNSET
 
 
@@ -182,7 +180,6 @@ class _Place(Section, frozen=True, kw_only=True):
     address: Address
     addresses: dict[Name, Address] = {}
     bus: Bus = Bus()
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     machine: Name | UnsetType = UNSET
 
     def address_in(self, network: str) -> str:
@@ -220,7 +217,6 @@ class Node(_Place, frozen=True, kw_only=True):
 class Witness(_Place, frozen=True, kw_only=True):
     """`[witnesses.<n>]`: a place with a vote and no workload."""
 
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     runs_as: Literal["container", "user"] | UnsetType = UNSET
     rescue_port: Port | UnsetType = UNSET
 
@@ -245,7 +241,6 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     nodes: Annotated[list[Name], Meta(min_length=1, max_length=MAX_NODES)]
     resources: Annotated[dict[Name, Resource], Meta(min_length=1, max_length=MAX_GROUP_RESOURCES)]
     enabled: bool = True
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     rehearse_every: RehearsalPeriod | UnsetType = UNSET
     rehearse_without: Annotated[list[LeftOut], Meta(max_length=32)] | UnsetType = UNSET
     client_ports: Annotated[list[Port], Meta(max_length=64)] | UnsetType = UNSET
@@ -271,7 +266,6 @@ class Thresholds(Section, frozen=True, kw_only=True):
     memory_available_degraded: Percent = 5.0
     disk_free_degraded: Percent = 5.0
     load_per_core_degraded: Annotated[float, Meta(gt=0, le=86_400)] = 8.0
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     report_only: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
     neighbour_move_after: Positive | UnsetType = UNSET
     slow_restart_after: Positive | UnsetType = UNSET

@@ -21,11 +21,6 @@ CHECK_PROBES = (
     ProbeName.HANDSHAKE.prefix,
 )
 """How the probe names of a resource's configured checks begin."""
-# Released names of four members.
-READINESS_PROBE = ProbeName.READINESS.value
-CERTIFICATES_PROBE = ProbeName.CERTIFICATES.value
-TWINS_PROBE = ProbeName.BOOTS.value
-REDUNDANCY_PROBE = ProbeName.REDUNDANCY.value
 
 Name = Annotated[str, Meta(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_-]*$")]
 NodeName = Annotated[Name, Meta(description="name of a host, as in the configuration")]

@@ -185,7 +185,7 @@ class VolumeRepaired(_Replicated, frozen=True, kw_only=True):
     problem: Annotated[str, prose()] = ""
     """Why not; empty: it was."""
     source: Text = ""
-    """The copy whose content was taken. Empty: the majority's; in earlier versions, `node`'s."""
+    """The copy whose content was taken. Empty: the majority's; in some stored events, `node`'s."""
     changed: Nodes = []
     """The copies that were written to."""
     saved: Text = ""

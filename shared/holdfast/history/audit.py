@@ -147,7 +147,7 @@ def _unproven(report: Report) -> Iterator[str]:
     if not report.heads:
         yield (
             "Not proved: that no tail, producer or signature was removed. That takes the heads "
-            "of a notifier of version 0.5.0 or later; for a file, give --heads"
+            "of a notifier; for a file, give --heads"
         )
 
 

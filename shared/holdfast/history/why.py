@@ -97,7 +97,7 @@ def trace_links(found: Incident, telemetry: Telemetry | None) -> dict[str, str]:
 
 
 def causes(found: Incident) -> list[CauseDiagnosed]:
-    """The first diagnosis of each cause on each node, in order. Older versions name none."""
+    """The first diagnosis of each cause on each node, in order. Stored events may name none."""
     first: dict[tuple[str, str], CauseDiagnosed] = {}
     for step in found.steps():
         if isinstance(step.data, CauseDiagnosed):

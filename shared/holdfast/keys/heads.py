@@ -1,7 +1,7 @@
 """Signatures of chains' heads: making them, whose they are, and which heads a place remembers.
 
 A producer signs the hash of an event, and with it every event before it. The signature travels in
-that event, outside its hash, so earlier versions and other readers see the same events.
+that event, outside its hash, so all readers see the same events.
 """
 
 from dataclasses import dataclass

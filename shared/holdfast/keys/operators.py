@@ -1,7 +1,7 @@
 """The list of operators: whose keys count, under which name, and what a retired key has signed.
 
 The list is `operators.json` in a secrets folder. It is read at each use, so a change needs no
-restart. A folder without it has the meaning of earlier versions, from `public_keys.json`.
+restart. A key folder that 0.1.0 stored has only `public_keys.json`, and is read from that.
 """
 
 from pathlib import Path
@@ -50,7 +50,7 @@ class Operator(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def personal(self) -> bool:
-        """Whether it is neither the shared key nor a former one of an earlier version."""
+        """Whether it is neither the shared key nor a former one, named `operator-...`."""
         return self.name != SHARED and not self.name.startswith(f"{OPERATOR}-")
 
 
@@ -61,7 +61,7 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
     """Rises with each change. 0: there is no such file."""
     operators: list[Operator] = []
     unsigned: bool = False
-    """Whether requests without a signature count, as consoles of earlier versions send them."""
+    """Stored by a cluster that still accepted unsigned requests. See `holdfast.keys.outdated`."""
     signer: str = ""
     """The public key with which the folder of `holdfast init` signs this list."""
     signature: str = ""

@@ -1,8 +1,7 @@
 """The list of certificates that count, and of keys that were revoked.
 
 The list is `pins.json` in a secrets folder. A pin is the SHA-256 of a certificate's public key, as
-nats-server's `pinned_certs` takes it, so a renewed certificate keeps its pin. A folder without the
-list has the meaning of earlier versions: every certificate of the cluster's authority counts.
+nats-server's `pinned_certs` takes it, so a renewed certificate keeps its pin.
 """
 
 import hashlib
@@ -36,7 +35,7 @@ class Pins(msgspec.Struct, frozen=True, kw_only=True):
     client: dict[str, list[str]] = {}
     """By holder, the pins of its `client.pem`."""
     unlisted: list[str] = []
-    """Holders that may use a certificate from before the list, which the list does not know."""
+    """Stored for holders whose certificates were not known. See `holdfast.keys.outdated`."""
     revoked: list[str] = []
     """Pins and public nkeys that never count again. Entries are only added."""
     shut_out: list[str] = []
@@ -54,7 +53,7 @@ class Pins(msgspec.Struct, frozen=True, kw_only=True):
         """Whether a certificate of the cluster's authority, with this name and pin, counts."""
         if pin in self.revoked or holder in self.shut_out:
             return False
-        return holder in self.unlisted or pin in self.of(holder)
+        return pin in self.of(holder)
 
 
 def pin_of(certificate: bytes) -> str:
@@ -108,10 +107,10 @@ class Current:
     def __init__(self, secrets: Path) -> None:
         self._secrets = secrets
         self._seen: tuple[int, int, int] | None = None
-        self._pins: Pins | None = None
+        self._pins = Pins()
 
-    def get(self) -> Pins | None:
-        """The same object until the file changes; None while there is no list. Costs one stat."""
+    def get(self) -> Pins:
+        """Return the list, as the same object until the file changes. Costs one stat."""
         try:
             stat = (self._secrets / FILE).stat()
         except OSError:
@@ -123,10 +122,8 @@ class Current:
                 self._pins = read(self._secrets) or self._pins
             except PinsUnreadable as error:
                 _log.error("%s", error)
-                self._pins = self._pins or Pins()
         return self._pins
 
     def counts(self, holder: str, certificate: bytes) -> bool:
         """Whether a peer counts whose certificate TLS has verified, and that bears this name."""
-        pins = self.get()
-        return pins is None or pins.counts(holder, pin_of(certificate))
+        return self.get().counts(holder, pin_of(certificate))

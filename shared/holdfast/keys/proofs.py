@@ -16,10 +16,8 @@ from holdfast.wire.notifier import AcknowledgeRequest
 
 WEB = "web@"
 """How the name of a web service's key begins."""
-UNSIGNED = " (unsigned)"
-"""Ends the name that the sender of an unsigned request has stated."""
 STATED_BY_WEB = " (web)"
-"""Ends the name that a web service states; earlier versions record that name."""
+"""Ends the name that a web service states."""
 LONGEST_NAME = 100
 
 
@@ -89,5 +87,7 @@ def _says(
         if entity != group_entity(request.group):
             return False
         if isinstance(data, OperatorRequest) and "offline" not in data.arguments:
-            request = replace(request, offline=msgspec.UNSET)  # as a leader before 0.7.0 reads it
+            request = replace(
+                request, offline=msgspec.UNSET
+            )  # stored events may lack this argument
     return data == replace(request_event(request), operator=data.operator, proof=data.proof)

@@ -33,7 +33,6 @@ Staying = Annotated[
 class ManageableSection(ResourceSection, frozen=True, kw_only=True):
     """The section of such a kind. Changing one of these keys restarts nothing."""
 
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     managed: bool | UnsetType = UNSET
 
 

@@ -105,7 +105,6 @@ class RedisCheck(TcpCheck, frozen=True, kw_only=True, tag="redis"):
     """Redis or Valkey answers PING, after a login if it asks for one."""
 
     port: Port = 6379
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     user: _Account | UnsetType = UNSET
     password_file: Annotated[str, Meta(pattern=r"^/[^\x00]*$", max_length=400)] | UnsetType = UNSET
     interval: Positive = 5.0

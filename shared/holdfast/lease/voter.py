@@ -39,7 +39,7 @@ class VoterState(msgspec.Struct, frozen=True):
     renewed_among: dict[str, str] = msgspec.field(default_factory=dict)
     """By lease, the electorate that the last granted renewal named."""
     unnamed: bool = False
-    """Its memory is of a version whose requests named no electorate: such requests count."""
+    """For 1.1.0: unused, but its snapshots have it, and an unknown field is refused."""
     blank: bool = False
     terms: dict[str, LeaseTerm] = msgspec.field(default_factory=dict)
     promised_until: dict[str, float] = msgspec.field(default_factory=dict)
@@ -123,7 +123,7 @@ def forgotten(state: VoterState, now: float) -> VoterState:
 
 def another_electorate(state: VoterState, named: str) -> str:
     """Why a message that names these voters does not count here; empty if it does."""
-    if covers(named, state.electorate) or (not named and state.unnamed and not state.step):
+    if covers(named, state.electorate):
         return ""
     return f"asked as one of the voters {named or '(none named)'}; votes among {state.electorate}"
 

@@ -128,8 +128,8 @@ class System:
 class Facts:
     """A part is None if it did not finish in time.
 
-    A new field, also of a part, has the default None. An older place gives that, and its check
-    then says `skip`.
+    A new field, also of a part, has the default None. The previous release gives that, and
+    its check then says `skip`.
     """
 
     system: System | None = None

@@ -18,7 +18,7 @@ def private(path: str, flags: int) -> int:
 def make_private(folder: Path, depth: int = 0) -> None:
     """Close the files in a folder, and `depth` levels below it, to other users.
 
-    Earlier versions left them readable. Links are not followed, and what fails stays as it is.
+    Stored ones may be readable. Links are not followed, and what fails stays as it is.
     """
     with suppress(OSError), os.scandir(folder) as entries:
         for entry in entries:

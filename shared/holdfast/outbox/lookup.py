@@ -2,7 +2,7 @@
 
 import base64
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 import nats.errors
@@ -20,40 +20,16 @@ CLOCKS_DIFFER = timedelta(days=1)
 TIMEOUT = 2.0
 
 
-class Forbidden(HoldfastError):
-    """The bus does not let this service read the event log."""
-
-
-@contextlib.contextmanager
-def permitted(bus: Bus) -> Iterator[None]:
-    """Turn a failure to read the event log into Forbidden if the server has refused the request.
-
-    nats-server does not answer such a request. It only sends an error text on the connection.
-    """
-    earlier = bus.last_error
-    try:
-        yield
-    except HoldfastError as error:
-        if bus.last_error is earlier or "permissions violation" not in str(bus.last_error):
-            raise
-        raise Forbidden(
-            "this service may not read it, because an earlier version has configured the bus",
-            place=subjects.EVENT_STREAM,
-            cure="run `holdfast bus-config` for each nats-server, and reload it",
-        ) from error
-
-
 async def published(bus: Bus, events: Sequence[Owed | Envelope]) -> dict[str, str]:
     """By id, the hashes of those events that the log has. Raises HoldfastError."""
     found: dict[str, str] = {}
     for kind in {one.type for one in events}:
         wanted = {one.id for one in events if one.type == kind}
         since, subject = min(map(made, wanted)) - CLOCKS_DIFFER, subjects.event(kind.split(".")[1])
-        with permitted(bus):
-            async for _, raw in stored_messages(bus, _unreadable, since=since, subject=subject):
-                with contextlib.suppress(MalformedEvent):
-                    if (stored := decode_envelope(raw, place=subject)).id in wanted:
-                        found.setdefault(stored.id, stored.hash)
+        async for _, raw in stored_messages(bus, _unreadable, since=since, subject=subject):
+            with contextlib.suppress(MalformedEvent):
+                if (stored := decode_envelope(raw, place=subject)).id in wanted:
+                    found.setdefault(stored.id, stored.hash)
     return found
 
 
@@ -63,7 +39,7 @@ async def hash_at(bus: Bus, sequence: int, event: Envelope) -> str | None:
     try:
         reply = await jetstream.api(bus, call, {"seq": sequence}, timeout=TIMEOUT)
         return decode_envelope(base64.b64decode(reply["message"].get("data", "")), place=call).hash
-    except (BusError, MalformedEvent):  # a bus that 0.8 configured does not permit the call
+    except (BusError, MalformedEvent):  # the log may have dropped that position
         return (await published(bus, [event])).get(event.id)
 
 

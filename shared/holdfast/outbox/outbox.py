@@ -13,7 +13,6 @@ takes it out of its chain.
 """
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable
 from pathlib import Path
@@ -37,7 +36,7 @@ from holdfast.events import (
 from holdfast.events.chain import head_after
 from holdfast.events.owed import TYPES as OWED_TYPES
 from holdfast.keys.heads import signed_event
-from holdfast.outbox.lookup import Forbidden, hash_at, published
+from holdfast.outbox.lookup import hash_at, published
 from holdfast.outbox.spool import Spool, SpoolFull
 from holdfast.outbox.spool_reader import decode_line, open_spool, withdraw_first
 from holdfast.telemetry.spans import traceparent
@@ -206,12 +205,10 @@ class Outbox:
     async def _store_owed(self, envelope: Envelope, raw: bytes) -> bool:
         stored = None
         if clock.monotonic() > self._overdue_at.get(envelope.id, 0.0):
-            with contextlib.suppress(Forbidden):  # an event twice is better than none at all
-                stored = (await published(self._bus, [envelope])).get(envelope.id)
+            stored = (await published(self._bus, [envelope])).get(envelope.id)
         if stored is None:
             sequence, known = await self._store(envelope, raw)
-            with contextlib.suppress(Forbidden):
-                stored = await hash_at(self._bus, sequence, envelope) if known else None
+            stored = await hash_at(self._bus, sequence, envelope) if known else None
         self._overdue_at.pop(envelope.id, None)
         self.note_owed(envelope.id, True)
         return stored in (None, envelope.hash)

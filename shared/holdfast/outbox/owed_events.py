@@ -12,10 +12,10 @@ from holdfast.bus.streams import CALL_TIMEOUT
 from holdfast.errors import HoldfastError
 from holdfast.events.owed import Owed
 from holdfast.local import ticks
-from holdfast.outbox.lookup import Forbidden, made, permitted, published
+from holdfast.outbox.lookup import made, published
 from holdfast.outbox.outbox import Outbox
 
-EVERY, FORBIDDEN_AGAIN = 1.0, 60.0
+EVERY = 1.0
 _log = logging.getLogger("holdfast.outbox")
 
 
@@ -40,9 +40,6 @@ async def run(
             # After a restart the events may be in this service's own spool.
             if await outbox.flush(EVERY):
                 await _publish(bus, outbox, debts, [o for o in debts.due() if o.id in waiting])
-        except Forbidden as error:
-            _log.warning("the events that records owe are not checked: %s", error)
-            await asyncio.sleep(FORBIDDEN_AGAIN)
         except HoldfastError as error:
             _log.info("the events that records owe are not checked yet: %s", error)
 
@@ -51,8 +48,7 @@ async def _publish(bus: Bus, outbox: Outbox, debts: Debts, due: list[Owed]) -> N
     if not due:
         return
     call = f"STREAM.INFO.{subjects.EVENT_STREAM}"
-    with permitted(bus):
-        log = (await jetstream.api(bus, call, {}, timeout=CALL_TIMEOUT))["state"]
+    log = (await jetstream.api(bus, call, {}, timeout=CALL_TIMEOUT))["state"]
     found = await published(bus, due)
     for owed in due:
         dropped = log["first_seq"] > 1 and made(owed.id) < datetime.fromisoformat(log["first_ts"])

@@ -34,7 +34,7 @@ class LastKnown(msgspec.Struct, frozen=True, kw_only=True):
     """By member at another site than the primary: up to when it has every write."""
     unusable: str = ""
     unshared: dict[str, Unshared] | None = None
-    """By member that lacks them. Earlier versions do not record this."""
+    """By member that lacks them. A stored copy may lack this."""
 
 
 class Copy(msgspec.Struct, frozen=True, kw_only=True):

@@ -61,7 +61,7 @@ class Setting(msgspec.Struct, frozen=True, array_like=True):
     lines: int = 0
     """Of a file, the sum of its lines' digests: one edit changes that alike on every node."""
     rights: str = ""
-    """The digest of a file's owner, mode and ACL. Empty from 1.1.0, like `common`."""
+    """The digest of a file's owner, mode and ACL. For 1.1.0: it sends neither this nor `common`."""
     common: str = ""
     """The digest of a file without comments, secrets, and the names and addresses of hosts."""
 
@@ -72,7 +72,7 @@ class Settings(msgspec.Struct, frozen=True):
     named: dict[str, Setting]
     complete: bool = True
     anywhere: bool = False
-    """The node is of 1.1.0, and has certificates in `named`."""
+    """For 1.1.0: the node runs it, and has certificates in `named`."""
     further: dict[str, Setting] | None = None
     """Certificates, keys, certbot's files and folders. Since 2.0.0, which finds more of them than
     1.1.0: a leader of that version would report them as missing on a node of its own."""
@@ -114,7 +114,7 @@ class Described(Message, frozen=True, kw_only=True, tag="described"):
     resources: dict[Name, Settings] = {}
     accepted: Accepted = []
     read: list[str] | None = None
-    """The configuration that the group was seen to read here. None from an earlier version."""
+    """The configuration that the group was seen to read here. None: that is not known."""
     behaviour: dict[Name, Behaviour] = {}
     has_older: bool = False
     """The owner has found files of the group's users, which may be programs or data."""

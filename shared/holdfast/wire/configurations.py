@@ -64,7 +64,7 @@ class ConfigurationRequest(Message, frozen=True, kw_only=True, tag="configuratio
     operators: bool = False
     """Asks for the place's list of operators in `packed` instead of a cluster file."""
     service_keys: bool = False
-    """Likewise, asks for the list of the services' keys. Version 1.1.0 ignores it."""
+    """Likewise, asks for the list of the services' keys. For 1.1.0: it ignores this."""
 
 
 class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_reply"):
@@ -81,7 +81,7 @@ class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_
     """Removed groups that an operator had stopped: a new group of such a name stays stopped."""
     signed: Configuration | None = None
     """What the operator signed, but for its `packed`: two of them would not fit into a message.
-    None: nobody signed this text, or the decider is of an earlier version."""
+    None: nobody signed this text."""
     operators: int = 0
     """The serial number of the place's list of operators."""
 

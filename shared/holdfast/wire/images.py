@@ -1,6 +1,6 @@
 """Requests for snapshots, on `ha.admin.storage-<node>`, and for exports, on a node's own socket.
 
-A service of an earlier version does not reply. Sizes in bytes.
+Sizes are in bytes.
 """
 
 import os

@@ -44,8 +44,7 @@ class ClockRequest(Message, frozen=True, kw_only=True, tag="clock"):
 
     place: Name
     ports: PortsQuestion | None = None
-    """This has no request of its own: every decider gets each request, and those before 1.1.0
-    would report one with a new tag as rejected."""
+    """Asks about ports instead."""
 
 
 class ClockReply(Message, frozen=True, kw_only=True, tag="clock_reply"):

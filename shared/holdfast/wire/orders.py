@@ -52,7 +52,7 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     """Of a start: services in guests that the group has moved for. No second move follows."""
     rearm: bool | UnsetType = UNSET
     """Of a start at the epoch that runs: nothing is started, but recovery tries its unrestored
-    services again. Sent once; an older recovery refuses it as stale."""
+    services again. Sent once."""
     live: Migration | UnsetType = UNSET
     """Of a stop: the guest is sent to the peer, or else runs on. Of a start: the guest that this
     move has brought is resumed. Always set for `receive` and `discard`."""
@@ -61,7 +61,7 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
 class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):
     """Before anything is stopped for a move: could this node run the group, or stop what it runs?
 
-    Sent only to a recovery whose pulse announces it (`RecoveryPulse.looks`). Changes nothing.
+    Changes nothing.
     """
 
     group: GroupName
@@ -86,8 +86,7 @@ class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
     versions: Annotated[dict[Name, Reason], Meta(max_length=MAX_GROUP_RESOURCES)] = {}
     """The installed package of each resource, where one is known."""
     held: Reason = ""
-    """What would keep a file system of the running group from being unmounted, and the cure.
-    Earlier deciders read it in `unable`."""
+    """What would keep a file system of the running group from being unmounted, and the cure."""
     pending: bool = False
     """The search for such holders goes on: ask again. That ends within seconds."""
     not_live: Reason | UnsetType = UNSET

@@ -156,7 +156,7 @@ class GroupReport(Bounded, frozen=True, kw_only=True, omit_defaults=True):
     """The node's timers and cron jobs that use the group's data, and do not follow it."""
     differs: Reason | msgspec.UnsetType | None = msgspec.UNSET
     """How the node has come to differ from the owner, as the leader told it. None: it waits for a
-    comparison. Unset: it has nothing to compare, or is of an earlier version."""
+    comparison. Unset: it has nothing to compare."""
     id_conflict: Reason | msgspec.UnsetType = msgspec.UNSET
     """An id owns data of the group and means somebody else on this node; with the remedy."""
     resumable: bool = False
@@ -217,7 +217,7 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     groups: Annotated[list[GroupReport], Meta(max_length=MAX_GROUPS)] = []
     watchdog: WatchdogReport | None = None
     looks: bool = False
-    """They answer `PreflightRequest`."""
+    """For 1.1.0: always sent as true, or its leader skips the check before a move."""
     lease_until: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")] = 0.0
     """When its lease ends, if it is not renewed."""
     lease_kept_for: Annotated[str, Meta(max_length=100)] = ""
@@ -227,7 +227,7 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     stopped, and then it is silent. Empty: all is as ever."""
     machine: Machine = ""
     follows: bool = False
-    """It takes over what is applied to the cluster; an earlier version does not."""
+    """For 1.1.0: always sent as true, or its leader refuses to apply a configuration."""
     configuration: Annotated[int, Meta(ge=0)] = 0
     """The one that recovery there has taken over; 0: the node lives from its own file."""
     configuration_problem: Reason = ""
@@ -237,7 +237,7 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     virtual: bool | msgspec.UnsetType = msgspec.UNSET
     """The node has found a hypervisor below itself."""
     accounts: Annotated[str, Meta(max_length=16)] | msgspec.UnsetType = msgspec.UNSET
-    """A digest of the host's users and groups with their ids. Version 1.1.0 sends none."""
+    """A digest of the host's users and groups with their ids. For 1.1.0: it may be unset."""
 
 
 Pulse = MonitorPulse | RecoveryPulse

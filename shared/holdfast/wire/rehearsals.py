@@ -83,7 +83,7 @@ class RehearseRequest(Change, frozen=True, kw_only=True, tag="rehearse"):
     """For `/bin/sh -c`, as root inside the sandbox, once the checks have passed."""
     identify: Annotated[list[Endpoint], Meta(max_length=MOST)] | msgspec.UnsetType = msgspec.UNSET
     """The copy is only asked what these TCP ports speak. That gives no verdict on the standby, so
-    the outcome is `interrupted` or `cannot`. Version 1.1.0 ignores this, and rehearses."""
+    the outcome is `interrupted` or `cannot`. For 1.1.0: it ignores this, and rehearses."""
 
 
 class FollowRequest(Change, frozen=True, kw_only=True, tag="follow_rehearsal"):

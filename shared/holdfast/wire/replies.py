@@ -27,7 +27,7 @@ from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
 from holdfast.wire.volumes import VolumeStatus
 
 MAX_SNAPSHOT_BYTES = 8 * 1024 * 1024
-"""Compressed. Consoles of 1.1.0 read 47 KiB."""
+"""Compressed. For 1.1.0: its consoles read 47 KiB."""
 
 
 def _rank_signal(signal: SignalSummary) -> tuple[bool, bool]:
@@ -231,8 +231,7 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
 
     def notice_says(self, place: str, code: Code) -> bool:
         """Return whether the place has a notice that says this."""
-        sent = self.notice_codes.get(place, msgspec.UNSET)
-        return code.applies(sent, self.notices.get(place, ""))
+        return self.notice_codes.get(place) == code
 
 
 class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):
@@ -304,4 +303,4 @@ class Refused(Message, frozen=True, kw_only=True, tag="refused"):
     @property
     def needless(self) -> bool:
         """Whether all is as the request asks."""
-        return Code.NEEDLESS.applies(self.code, self.reason)
+        return self.code == Code.NEEDLESS

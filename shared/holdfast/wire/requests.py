@@ -16,10 +16,9 @@ class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     """What the leading decider sees now; any decider that does not lead stays silent."""
 
     observations_of: NodeName | None = None
-    """Asks for that node's `ObservationsReply` instead. An earlier version ignores the field and
-    sends its status; it would record and notify a message of an unknown type as rejected."""
+    """Asks for that node's `ObservationsReply` instead."""
     standbys: bool = False
-    """Asks for the `StandbysReply` instead, in the same way."""
+    """Asks for the `StandbysReply` instead."""
     brief: bool = False
     """Leaves out `unbearable` and `rehearsals`, which cost most to compute, and
     `voters_silent_for`, so that a command about groups does not wait for a dead voter."""
@@ -64,10 +63,7 @@ class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
 
 
 class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):
-    """Move a group at a set time; without one, call that off.
-
-    Not a field of GroupRequest: an earlier version would ignore it, and move the group at once.
-    """
+    """Move a group at a set time; without one, call that off."""
 
     group: GroupName
     at: UnixTime | None

@@ -99,16 +99,16 @@ class Details(Bounded, frozen=True, kw_only=True):
     filled: list[str] = []
     """Those of the proposal's paths that are folders with something in them."""
     free: int = 0
-    """Bytes, on the disk of the proposal's `copy`, less its reserve (since 0.3.0)."""
+    """Bytes, on the disk of the proposal's `copy`, less its reserve."""
     has_copy: bool = False
     has_folder: bool = False
     """Whether that file exists, and its folder."""
     lacks: list[Reason] = []
     """Why the node could not run the proposal's `needs`."""
     places: dict[str, str] | None = None
-    """Equal values for paths that lead to the same folder. None from a version before 0.4.0."""
+    """Equal values for paths that lead to the same folder."""
     observes: bool = False
-    """The version is 1.0.0 or later."""
+    """For 1.1.0: always sent as true, or its `protect` takes the node for too old."""
 
 
 class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
@@ -126,9 +126,9 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     local_data: Reason = ""
     """The data of its containers that would stay on the node."""
     details: Details | None = None
-    """None from an earlier version."""
+    """None if the node could not be examined."""
     unreleased: dict[str, Reason] | None = None
-    """By entry of `[unprotected]`, why it is not released there; None from an earlier version."""
+    """By entry of `[unprotected]`, why it is not released there; None if that is not known."""
     guest: GuestFit | None = None
     """If the proposal has `guest`."""
     answers_from: list[str] = []

@@ -103,7 +103,7 @@ class VolumePulse(Bounded, frozen=True, kw_only=True):
     """Ranges in which a verify found it to differ from the copy on `differs_from`."""
     differs_from: Text = ""
     undoes_repairs: bool = False
-    """Its service and data path save what a repair overwrites. Earlier versions do not."""
+    """For 1.1.0: sent as true while the data path runs, or its console refuses a repair."""
     split: bool = False
     """Of `drbd`: both copies were written while they were apart."""
     role: Literal["primary", "replica", "off"]
@@ -138,15 +138,12 @@ class VolumePulse(Bounded, frozen=True, kw_only=True):
     """Of a primary: why the volume, or its file system, lacks the configured size."""
     never_member: bool = False
     """The configuration names this copy, and the record never has."""
-    earlier_tls: bool = False
-    """Its data path is of an earlier version: it keeps its certificates, and accepts any other of
-    the same authority. It is replaced once it is a replica."""
     export_lost: IntentId | msgspec.UnsetType = msgspec.UNSET
     """A live migration whose waiting export was seen here, and is gone without a promotion."""
     keeps_mark: bool = False
-    """Its service knows the mark of a restore. An earlier version would drop it."""
+    """For 1.1.0: always sent as true, or it refuses restores and exports."""
     restore: RestorePulse | None = None
-    """`problem` is set too, so that a decider of an earlier version starts nothing."""
+    """`problem` is set too, so that nothing is started on the copy."""
     unrestored: bool = False
     """It missed the end of a restore; `problem` says so."""
 

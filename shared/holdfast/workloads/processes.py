@@ -1,8 +1,8 @@
 """What a resource started: which processes that are, ending them, and being sure they ended.
 
 They are held by a control group, if there is one: nothing leaves that by itself. Else, and for what
-an older version started, or something else moved away, they are known by their kinship, their
-process group, and by the token and the name in their environment, whatever is left of these.
+something else moved away, they are known by their kinship, their process group, and
+by the token and the name in their environment, whatever is left of these.
 """
 
 import asyncio

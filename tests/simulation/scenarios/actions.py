@@ -232,7 +232,6 @@ def migrations_fail(world: ScenarioWorld, text: str) -> None:
 
 @action("preflight NODE forbids migrations TEXT")
 def preflight_forbids(world: ScenarioWorld, node: str, text: str) -> None:
-    world.hosts[node].looks = True
     world.not_live[node] = text
 
 

@@ -22,6 +22,7 @@ from holdfast.failover_decider.core.messages import (
     OrderAnswered,
     OverridesSeen,
     OverridesWritten,
+    PreflightDone,
     PrepareStreams,
     PulseHeard,
     Recording,
@@ -63,6 +64,7 @@ from holdfast.wire import (
     MonitorPulse,
     Order,
     OrderReply,
+    PreflightReply,
     RecoveryPulse,
     Release,
     Renew,
@@ -198,6 +200,9 @@ class DeciderService(Service):
                     world.fences.run(self, effect)
             case SendOrder(order):
                 world.network.send(here, order.node, "recovery", "order", order, self)
+            case RunPreflight(group, node, boot) if world.programs is None:
+                # Without simulated programs nothing can stand against a move.
+                self.after(0.0, self.feed, PreflightDone(group, node, boot, PreflightReply()))
             case RunPreflight(group, node, _):
                 world.network.send(here, node, "recovery", "look", group, self)
             case PrepareStreams():

@@ -399,7 +399,6 @@ class RecoveryService(Service):
             lease_valid=self.tenure.held,
             groups=[self._report(actor.state) for actor in self.actors.values()],
             watchdog=self.watchdog.report(),
-            looks=self.world.programs is not None,
             leaving=self.leaving,
             lease_until=self.holder.valid_until,
             lease_kept_for=self.holder.kept_for,

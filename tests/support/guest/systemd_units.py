@@ -64,7 +64,7 @@ async def test_nobody_starts_it_where_it_must_not_run(web: SystemdKind) -> None:
         assert state() == "inactive"
 
 
-async def test_the_guard_of_the_released_version_is_replaced(web: SystemdKind) -> None:
+async def test_a_stored_guard_of_another_form_is_replaced(web: SystemdKind) -> None:
     guard = Path(f"/etc/systemd/system/{UNIT}.d/50-holdfast.conf")
     await web.stop(action("stop"))
     released = f"[Unit]\nAssertPathExists=/run/holdfast/units/{UNIT}\n"

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from holdfast import clock
-from holdfast.bus import elections, subjects
-from holdfast.bus.bus import Bus, BusTimeout, BusUnavailable
+from holdfast.bus import elections
+from holdfast.bus.bus import Bus, BusTimeout
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.members import system_account
 from holdfast.bus.store import OwnershipStore, ensure_streams
@@ -19,7 +19,6 @@ from holdfast.ownership import OwnershipRecord
 from tests.support.bus_servers import Servers
 from tests.support.buses import led, written
 from tests.support.cluster import eventually
-from tests.support.waiting import until
 
 pytestmark = [pytest.mark.chaos, pytest.mark.timeout(300)]
 PLACES = ["alpha", "beta", "witness"]
@@ -119,21 +118,3 @@ async def test_nothing_is_called_against_a_server_that_answers_or_in_an_unknown_
     monkeypatch.setattr(elections, "KNOWN_VERSIONS", ("1.0.",))
     cluster.servers.freeze(lost)
     assert not await cluster.replace(lost, by)
-
-
-async def test_the_bus_configuration_of_an_earlier_release_only_refuses_both(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    bus = cluster.buses["alpha"]
-    again = asyncio.Event()
-    bus.on_connected.append(again.set)
-    with monkeypatch.context() as earlier:
-        earlier.setattr(elections, "SUBJECTS", ())
-        earlier.setattr(subjects, "LEADER_ELECTED", "unused")
-        cluster.servers.start("alpha")
-    await again.wait()
-    await bus.leader_changes.follow()
-    await until(lambda: "permissions violation" in str(bus.last_error).lower())
-    assert await written(OwnershipStore(bus), OwnershipRecord(group="g"), 0)
-    with pytest.raises(BusUnavailable, match="holdfast bus-config"):
-        await cluster.replace("beta", "alpha")

@@ -12,11 +12,9 @@ import pytest_asyncio
 
 from holdfast.bus import subjects
 from holdfast.clock import wall_time
-from holdfast.console.provision import credentials, operators
+from holdfast.console.provision import credentials
 from holdfast.console.rehearsing import rehearse
 from holdfast.console.sandbox.demo.processes import ask
-from holdfast.keys import operators as listed
-from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.rehearsals import FollowRequest, Progress, RehearseRequest
 from tests.support.cluster import GROUP
@@ -116,10 +114,7 @@ async def test_it_passes_fails_or_cannot_and_no_output_is_recorded(cluster):
 
 async def test_only_an_operators_signature_begins_or_follows_one(cluster):
     node, began = await standby(cluster), wall_time()
-    secrets = cluster.local.secrets
-    before = listed.read(secrets)
-    operators.save(secrets, replace(before, serial=before.serial + 1, unsigned=True))
-    signers = {"an operator's signature": None}
+    signers = {"only signed requests": None}
     for user, said in (("failover_decider", "no operator's"), ("web", "the page offers")):
         bus = await cluster.local.connect(f"{user}@witness")
         signers[said] = bus.signer
@@ -136,28 +131,6 @@ async def test_only_an_operators_signature_begins_or_follows_one(cluster):
     await cluster.seen("message_rejected", since=began)
     started = [one for one in cluster.follower.seen if one.name == "rehearsal_started"]
     assert not [one for one in started if one.envelope.time > began]
-
-
-async def test_a_bus_with_the_permissions_of_an_earlier_version_is_named_with_the_cure(cluster):
-    node = await standby(cluster)
-    files = {place: cluster.local.run_dir / place / "nats" / "nats.conf" for place in PLACES}
-    present = {place: file.read_text() for place, file in files.items()}
-
-    async def restart_with(texts):
-        for place, file in files.items():
-            file.write_text(texts[place])
-            cluster.send(place, "nats-server", signal.SIGHUP)
-        await cluster.restarted(node, "recovery", cluster.send(node, "recovery", signal.SIGTERM))
-        await cluster.healthy()
-
-    await restart_with({p: text.replace(".admin.recovery-", ".no-") for p, text in present.items()})
-    try:
-        done = await command(cluster)
-    finally:
-        await restart_with(present)
-    assert done.code == 2, done
-    assert f"recovery on {node} does not answer" in done.output
-    assert "holdfast bus-config" in done.output
 
 
 async def test_ctrl_c_ends_it_and_the_next_one_has_its_turn(cluster):

@@ -12,14 +12,12 @@ from nats.aio.msg import Msg
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.requests import HEADER, Signer
-from holdfast.console.provision import credentials, operators
+from holdfast.console.provision import credentials
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.events import decode_data, decode_envelope
 from holdfast.events.system import OperatorRequest
 from holdfast.history.feed import replay
-from holdfast.keys import operators as listed
 from holdfast.keys import proofs
-from holdfast.structs import replace
 from holdfast.wire import ClearRequest, GroupRequest
 from holdfast.wire.configurations import PlaceRequest
 from holdfast.wire.notifier import ChannelTestRequest
@@ -60,7 +58,6 @@ async def test_a_place_can_neither_repeat_nor_change_nor_make_a_request(tmp_path
     cluster = RunningCluster(tmp_path)
     secrets, name = cluster.local.secrets, cluster.local.cluster.cluster.name
     credentials.initialise(cluster.local.cluster, secrets, tls=True)
-    operators.save(secrets, replace(listed.read(secrets), unsigned=False))
     async with running(cluster):
         reads = await cluster.local.connect("failover_decider@witness", timeout=60)
         sends = await cluster.local.connect("web@witness", timeout=60)

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast.config.model import Node
-from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.control import Bounds
+from tests.support.certificates import issue_listed
 from tests.support.lab import Lab
 from tests.support.replicated import Volume, running
 
@@ -28,7 +28,7 @@ def members(
         return
     with Lab.make(names) as lab:
         places = {name: Node(address=lab.address(name)) for name in names}
-        issue_missing(places, [], folder / "secrets", {})
+        issue_listed(places, [], folder / "secrets")
         volume = Volume(
             folder, names, asynchronous=asynchronous, bounds=bounds,
             secrets=folder / "secrets", lab=lab,

@@ -99,7 +99,7 @@ def no_send_waits_unless_the_buffer_is_left_as_it_is(path):
     done = attached(store, path)
     assert send_while_the_data_path_stands_still(done.path, path)
     attach.detach(store, done)
-    with mock.patch.object(send_buffer, "enlarge"):  # as an earlier version attached it
+    with mock.patch.object(send_buffer, "enlarge"):
         done = attached(store, path)
     assert not send_while_the_data_path_stands_still(done.path, path)
     folder = device.BLOCKS / Path(done.path).name

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from holdfast.storage_replication.control import Bounds, Failed, FallBack, Resize, Verify
+from holdfast.storage_replication.control import Bounds, Failed, FallBack, Repair, Resize, Verify
 from holdfast.storage_replication.engine.ports import Differences, Repaired, ResyncDone
 from tests.support.replicated import MIB, Volume, running
 from tests.system.volumes.tools import need, need_devices, run
@@ -71,9 +71,10 @@ def test_a_device_is_used_as_a_file_is(tmp_path: Path) -> None:
                 device.write(b"rot")
             volume.restart("b")
             volume.settled()
-            primary.done(Verify(id=volume.id(), member="b", repair=True))
+            primary.done(Verify(id=volume.id(), member="b"))
             (found,) = primary.soon(Differences)
             assert [offset for offset, _ in found.ranges] == [50 * MIB]
+            primary.done(Repair(id=volume.id(), members=["b"], ranges=found.ranges, source="a"))
             (repaired,) = primary.soon(Repaired)
             assert (repaired.problem, repaired.changed) == ("", ["b"])
             assert client.flush() == 0

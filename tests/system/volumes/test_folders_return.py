@@ -156,7 +156,7 @@ def test_the_data_goes_back_onto_the_volume_and_returns_again(host):
 
 def test_another_node_loses_only_the_mount_points_that_holdfast_made(host):
     host.stop()
-    for folder, mode in ((host.data, 0o700), (host.log, 0o755)):  # an earlier version's, its own
+    for folder, mode in ((host.data, 0o700), (host.log, 0o755)):  # one without a mark, its own
         shutil.rmtree(folder)
         folder.mkdir(mode)
     run("umount", host.store)

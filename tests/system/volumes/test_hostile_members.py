@@ -17,10 +17,10 @@ import pytest
 
 from holdfast.clock import monotonic
 from holdfast.config.load import load
-from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.data_path.link_listener import HANDSHAKE, MAX_LINKS
 from holdfast.storage_replication.engine.frames import Kind, encode
 from holdfast.storage_replication.engine.handshake import Hello
+from tests.support.certificates import issue_listed
 from tests.support.cluster_file import write_cluster_file
 from tests.support.data_path import resident
 from tests.support.replicated import MIB, Volume, running
@@ -245,7 +245,7 @@ def test_handshakes_of_tls_that_stand_still_are_bounded(tmp_path: Path) -> None:
     places = load(write_cluster_file(tmp_path, [])).places()
     for place in places:
         (tmp_path / "secrets" / place).mkdir(parents=True)
-    issue_missing(places, ["operator"], tmp_path / "secrets", {})
+    issue_listed(places, ["operator"], tmp_path / "secrets")
     one, other = list(places)[:2]
     with running(Volume(tmp_path, (one, other), secrets=tmp_path / "secrets"), one) as volume:
         volume.settled()

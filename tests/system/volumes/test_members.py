@@ -9,9 +9,9 @@ from random import Random
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.control import Bounds, Failed, FallBack, Resize, SetMembers
 from holdfast.storage_replication.engine.ports import Deposed, MemberLost, ResyncDone, ResyncStarted
+from tests.support.certificates import issue_listed
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nbd_client import Client
 from tests.support.replicated import MIB, PatientVolume, Volume, running
@@ -187,7 +187,7 @@ def test_members_know_each_other_by_their_certificates(tmp_path: Path) -> None:
     for cluster in ("ours", "theirs"):
         for place in places:
             (tmp_path / cluster / place).mkdir(parents=True)
-        issue_missing(places, ["operator"], tmp_path / cluster, {})
+        issue_listed(places, ["operator"], tmp_path / cluster)
     first, second = list(places)[:2]
     with running(Volume(tmp_path, (first, second), secrets=tmp_path / "ours"), first) as volume:
         volume.settled()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.storage_replication.control import Failed, Verify
+from holdfast.storage_replication.control import Failed, Repair, Verify
 from holdfast.storage_replication.engine.ports import Differences, MemberLost, Repaired
 from holdfast.storage_replication.shell import affected_files
 from tests.support.loop_device import loop_device
@@ -33,9 +33,14 @@ def test_rot_under_the_cache_is_found_and_repaired(tmp_path: Path, name: str) ->
                     disk.seek(5 * MIB + 4096)
                     disk.write(b"rot!")
                 primary = volume.primary
-                primary.done(Verify(id=volume.id(), member="b", repair=True))
+                primary.done(Verify(id=volume.id(), member="b"))
                 (found,) = primary.soon(Differences)
                 assert found.ranges == [(5 * MIB + 4096, 4096)]
+                primary.done(
+                    Repair(
+                        id=volume.id(), members=["b"], ranges=found.ranges, source="a", guarded=True
+                    )
+                )
                 (repaired,) = primary.soon(Repaired)
                 assert (repaired.problem, repaired.changed) == ("", [name])
                 with below.open("rb") as disk:

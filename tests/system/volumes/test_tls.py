@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.provision.certificates import issue_missing
 from holdfast.nbd_protocol import (
     CLIENT_FLAGS,
     GREETING,
@@ -19,6 +18,7 @@ from holdfast.nbd_protocol import (
     OptionReply,
 )
 from holdfast.storage_replication.nbd.server import MAX_CONNECTIONS
+from tests.support.certificates import issue_listed
 from tests.support.cluster_file import write_cluster_file
 from tests.support.data_path import DataPath, running
 from tests.support.nbd_client import (
@@ -43,7 +43,7 @@ def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
     places = load(write_cluster_file(folder, [])).places()
     for cluster in ("ours", "theirs"):
         (folder / cluster / "alpha").mkdir(parents=True)
-        issue_missing(places, [], folder / cluster, {})
+        issue_listed(places, [], folder / cluster)
         place = folder / cluster / "alpha"
         for name, known_as in (("client.pem", "client-cert.pem"), ("client.key", "client-key.pem")):
             (place / known_as).symlink_to(place / name)

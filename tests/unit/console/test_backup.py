@@ -27,6 +27,8 @@ FILES = {
     "cluster.toml": b"# the cluster\n",
     "configurations/2.toml": b"# before\n",
     "secrets/public_keys.json": b"{}",
+    "secrets/operators.json": b"{}",
+    "secrets/pins.json": b"{}",
     "secrets/alpha/monitor.nk": b"SEED",
     "secrets/alpha/public_keys.json": b"{}",
     "secrets/ca/ca.key": b"KEY",

@@ -69,7 +69,7 @@ def test_init_names_the_deploy_that_finds_its_folder(init, tmp_path, monkeypatch
     assert "`holdfast deploy`" in capsys.readouterr().out
 
 
-def test_a_folder_of_an_earlier_version_gets_the_key_of_the_page(init, tmp_path):
+def test_a_stored_folder_without_the_key_of_the_page_gets_it(init, tmp_path):
     init(f"{PLACES} --watchdog --compose holdfast:1")
     home, key = Home(tmp_path), credentials.seed_file(tmp_path, "web@beta")
     register = tmp_path / credentials.REGISTER

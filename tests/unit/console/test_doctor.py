@@ -18,7 +18,6 @@ from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy.archives import Source
 from holdfast.console.doctor import checks
-from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Evidence, Examined, Running
 from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
@@ -308,17 +307,11 @@ def test_versions_that_differ(tmp_path):
     has(lines("versions", running=running(tried={"app": tried})), "warn : in app, app differs")
 
 
-def test_an_older_place_is_skipped_with_the_cure():
-    mixed = {"examined": {"alpha": place(system=System("1"))}, "unexamined": {"beta": OLDER}}
-    has(lines("places", **mixed), "skip beta: it is alive", "pass alpha")
-    has(lines("versions", **mixed), "warn : Holdfast differs: 1 on alpha; an older one on beta")
-
-
-def test_a_fact_that_an_older_place_lacks_is_skipped():
+def test_a_fact_that_a_place_lacks_is_skipped():
     older = msgspec.json.decode('{"system": {"installed": "systemd"}}', type=Facts)
     examined = {"alpha": place(system=older.system), "beta": place(keys=3)}
     guest = cluster(more=GUEST.replace("/srv/d", "/dev/sdb"))
-    has(lines("lvm", examined=examined, cluster=guest), "skip alpha: its version", "skip beta")
+    has(lines("lvm", examined=examined, cluster=guest), "skip alpha,beta")
     has(lines("keys", examined=examined), "pass beta", "skip alpha")
 
 

@@ -53,8 +53,7 @@ def test_it_may_begin_when_every_lease_lasts() -> None:
     ("reply", "incident", "why"),
     [
         (status(alpha=599.0, beta=6.0), "incident", "the lease of beta ends earlier"),
-        (status(alpha=599.0, beta=0.0), "incident", "run an older version"),  # it tells no length
-        (status(network=False, alpha=6.0), "incident", "leading decider runs an older version"),
+        (status(alpha=599.0, beta=0.0), "incident", "ends earlier"),
         (status(alpha=599.0), "another", "not stored yet"),
     ],
 )

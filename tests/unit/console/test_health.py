@@ -9,14 +9,14 @@ from holdfast.bus.errors import BusTimeout
 from holdfast.client import layers
 from holdfast.client.findings import degradations
 from holdfast.client.layers import Scope
-from holdfast.client.observations import OLDER_LEADER, read_observations
+from holdfast.client.observations import read_observations
 from holdfast.config.model import ClusterFile, Thresholds
 from holdfast.console.commands import health
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer
 from holdfast.prose import fitted
 from holdfast.structs import replace
-from holdfast.wire import MAX_MESSAGE_BYTES, GroupStatus, NodeStatus, StatusReply, StatusRequest
+from holdfast.wire import MAX_MESSAGE_BYTES, GroupStatus, NodeStatus, StatusReply
 from holdfast.wire.observations import ObservationsReply, Observed
 from tests.support.signals import signal
 
@@ -119,7 +119,7 @@ def test_the_cause_has_the_latest_figure_of_its_probe():
 
 
 def test_without_the_monitors_answer_the_faults_of_its_pulse_still_show():
-    found = report(status(signal("smart-sda", object="/dev/sda")), problem="an older version")
+    found = report(status(signal("smart-sda", object="/dev/sda")), problem="no monitor")
     assert states(found) == dict.fromkeys(Layer, "unknown") | {"hardware": "failing"}
     assert "finding failing /dev/sda (smart-sda): smart-sda is failed" in lines(found)
     assert found.nodes[0].diagnosis.object == "/dev/sda"
@@ -208,22 +208,12 @@ def test_a_name_that_is_ambiguous_or_a_command_is_written_with_its_kind():
         health._scope("nothing", reply)
 
 
-async def test_an_older_leader_and_a_lost_one_are_named_as_the_problem():
-    class OlderRequest(msgspec.Struct, tag="status"):
-        """`StatusRequest` as released."""
-
+async def test_a_lost_leader_is_named_as_the_problem():
     class Leader:
-        lost = False
-
-        async def request(self, subject, request: StatusRequest, reply, *, timeout):
-            if self.lost:
-                raise BusTimeout("no answer", place=subject, cure="")
-            msgspec.json.decode(msgspec.json.encode(request), type=OlderRequest)
-            return msgspec.json.decode(msgspec.json.encode(status()), type=reply)
+        async def request(self, subject, request, reply, *, timeout):
+            raise BusTimeout("no answer", place=subject, cure="")
 
     leader = Leader()
-    assert (await read_observations(leader, "alpha")).problem == OLDER_LEADER
-    leader.lost = True
     assert "no decider answered" in (await read_observations(leader, "alpha")).problem
 
 

@@ -38,12 +38,6 @@ def test_a_change_of_the_clients_needs_no_restart():
     assert live.needing_restart(before, after) == []
 
 
-def test_an_upgrade_warns_of_a_port_without_named_clients():
-    (warning,) = nbd_clients.unnamed(cluster())
-    assert "nbd_clients" in warning
-    assert not list(nbd_clients.unnamed(cluster(nbd_clients=[])))
-
-
 def test_a_removed_certificate_never_counts_again(tmp_path):
     initialise(cluster(), tmp_path, tls=True)
     client = nbd_clients.holder("backup")

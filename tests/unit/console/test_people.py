@@ -52,7 +52,7 @@ def files(folder: KeyFolder) -> dict[Path, bytes]:
 
 
 def lines(folder: KeyFolder) -> dict[str, str]:
-    """What an earlier version takes for the operators' keys."""
+    """Return the operators' keys in the register."""
     register = json.loads((folder.path / "alpha" / REGISTER).read_text())
     return {name: key for name, key in register.items() if name.split("-")[0] == "operator"}
 
@@ -66,7 +66,7 @@ def test_a_person_signs_under_their_own_name_only(folder: KeyFolder) -> None:
     for key, name in ((key_of(ann), "bob"), (key_of(folder.path), "ann")):
         with pytest.raises(ConfirmationError, match="is not that of"):
             confirmation.check_signer(place, key, name)
-    assert lines(folder) == {"operator": key_of(folder.path), "operator-ann": key_of(ann)}
+    assert lines(folder) == {"operator": key_of(folder.path)}
     assert {(ann / name).stat().st_mode & 0o077 for name in ("", listing.SEED)} == {0}
 
 
@@ -87,7 +87,6 @@ def test_a_bad_name_changes_nothing(folder: KeyFolder, name: str) -> None:
 def test_the_shared_key_is_removed_unless_it_is_the_last(folder: KeyFolder) -> None:
     shared, home = key_of(folder.path), deployment.Home(folder.path)
     home.keep_settings(deployment.Settings(operators=["alpha"]))
-    listing.save(folder.path, replace(operators.read(folder.path), unsigned=True))
     with pytest.raises(HoldfastError, match="last operator"):
         people.remove(folder, "shared", "")
     add(folder, "ann")
@@ -97,7 +96,7 @@ def test_the_shared_key_is_removed_unless_it_is_the_last(folder: KeyFolder) -> N
     assert people.remove(folder, "shared", "bob") == "bob"
     credentials.initialise(folder.cluster, folder.path, tls=True)
     listed = operators.read(folder.path / "alpha")
-    assert (listed.names(), listed.unsigned) == (["ann", "bob"], False)
+    assert listed.names() == ["ann", "bob"]
     assert confirmation.signer_name(folder.path, "root") == "bob"
     assert lines(folder)["operator"] == key_of(folder.path) != shared
     assert home.settings().operators == []
@@ -115,7 +114,7 @@ def test_a_retired_key_counts_for_what_it_had_signed(folder: KeyFolder, tmp_path
     register = json.loads((folder.path / REGISTER).read_text()) | {"operator-2025": former}
     (folder.path / REGISTER).write_text(json.dumps(register))
     credentials.initialise(folder.cluster, folder.path, tls=True)
-    assert lines(folder)["operator-2025"] == former
+    assert operators.read(folder.path).find(former).retired
     in_use = configuration(seed, 2)
     place.store(Kept(configuration=in_use))
     forged = [configuration(seed, 3), configuration(seed, 2, b"# other\n")]

@@ -78,7 +78,6 @@ def test_a_volume_has_room_a_port_of_its_own_and_nobody_elses_name():
         (answers(free=25 * GIB), "are free"),
         (answers(has_copy=True), "db.raw exists"),
         (answers(mounts=["/srv/other"]), "do not mount /srv/db"),
-        (answers(places=None), "holdfast upgrade"),
         (answers(lacks=["install nbdfuse"]), "install nbdfuse"),
     ],
 )

@@ -180,7 +180,6 @@ def test_without_move_data_each_local_disk_is_refused():
         ({"storage": SHARE | {"/srv/erp-vdb.raw": "ext4"}}, "/srv/erp-vdb.raw exists"),
         ({"details": Details(free=21 * GIB, has_folder=True)}, "make room"),
         ({"guest": GuestFit(lacks=["no bridge"])}, "no bridge"),
-        ({"guest": None}, "holdfast upgrade"),
         ({"running": ["7"]}, "runs there too"),
     ],
 )

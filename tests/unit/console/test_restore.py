@@ -74,11 +74,6 @@ def test_a_single_volume_may_have_another_name_and_several_may_not():
         planned({"v": 5, "other": 5})
 
 
-def test_an_earlier_version_is_named():
-    with pytest.raises(HoldfastError, match=r"(?s)beta: .*upgrade every place"):
-        planned({"v": 5}, beta=copy("in_sync"))
-
-
 def test_an_image_must_have_every_volume_that_is_half_restored():
     file = cluster()
     group = file.groups["g"]

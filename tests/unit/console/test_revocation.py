@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from holdfast.console.deploy import key_rollout, key_steps
-from holdfast.console.deploy.acceptance import Verifying
+from holdfast.console.deploy import key_steps
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.home import Home, Settings
 from holdfast.console.deploy.machine import Failed
@@ -59,11 +58,6 @@ def opens(keys: Path, place: str) -> set[str]:
     return {*seeds, pin(keys / place / "server.pem"), pin(keys / place / "client.pem")}
 
 
-def as_released(keys: Path) -> None:
-    for path in keys.rglob(pins.FILE):
-        path.unlink()
-
-
 def test_a_revoked_place_is_in_no_configuration_and_init_does_not_bring_it_back(keys):
     stolen = opens(keys, "beta")
     assert all(one in bus_text(keys) for one in stolen)
@@ -99,28 +93,6 @@ def test_new_keys_need_the_authority_before_anything_is_changed(keys):
     with pytest.raises(HoldfastError, match="authority is missing"):
         shutting_out.give_new_keys(keys, CLUSTER, "beta")
     assert (opens(keys, "beta"), key_list.shut_out(keys)) == (before, [])
-
-
-def test_a_released_cluster_is_listed_with_what_its_places_use(keys, tmp_path):
-    as_released(keys)
-    assert "pinned_certs" not in bus_text(keys)
-    machines = {name: shutil.copytree(keys / name, tmp_path / name) for name in CLUSTER.places()}
-    shutil.rmtree(keys / "beta")
-    credentials.initialise(CLUSTER, keys, tls=True, renew=True)  # other keys for beta
-    shutil.rmtree(keys / "witness")
-    assert pins.read(keys) is None
-
-    def found(machine: Path) -> Verifying:
-        return Verifying(0.0, key_steps.certificates_in(machine))
-
-    key_rollout.list_certificates(Home(keys), {name: found(one) for name, one in machines.items()})
-    for machine in (*machines.values(), keys / "beta"):
-        assert pin(machine / "server.pem") in bus_text(keys)
-    assert bus_text(keys).count("pinned_certs") == 1, "people may hold certificates unknown here"
-    assert "secrets/pins.json" in Home(keys).bundle(TEXT, "witness")
-
-    key_rollout.list_certificates(Home(keys), {"alpha": found(machines["witness"])})
-    assert key_list.stored(keys).server["alpha"] == [pin(keys / "alpha/server.pem")]
 
 
 @pytest.fixture

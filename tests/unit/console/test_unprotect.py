@@ -150,10 +150,10 @@ def test_what_cannot_be_returned_is_refused_with_the_cause(old, new, words):
     assert words in "\n".join(plans.problems(planned(text)))
 
 
-def test_so_are_an_unknown_group_an_old_node_and_a_full_disk():
+def test_so_are_an_unknown_group_a_silent_node_and_a_full_disk():
     with pytest.raises(HoldfastError, match="no such group"):
         planned(group="shop")
-    assert "holdfast upgrade" in next(plans.problems(replace(planned(), outdated=["beta"])))
+    assert "beta does not answer" in next(plans.problems(replace(planned(), outdated=["beta"])))
     full = Local(measured=Returnable(used={}, files=0, changing=0, problems=["make room"]))
     assert list(plans.problems(planned(local=full))) == ["make room"]
 

@@ -125,7 +125,7 @@ def test_the_check_of_a_file_warns_or_refuses(
 
 
 def with_distant_host(tmp_path: Path) -> Path:
-    """Write a file that 1.0.0 accepted, because it took the distant host for a target."""
+    """Write a file that is safe only if the distant host counts as a target."""
     far = '[nodes.far]\naddress = "10.0.0.4"\ndistant = true\n'
     groups = "".join(GROUP.format(name=name) for name in ("one", "two"))
     text = FILE.format(admission='admission = "enforce"') + far

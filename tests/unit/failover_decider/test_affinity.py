@@ -1,7 +1,6 @@
 """Affinity, anti-affinity, capacity and dependencies, on virtual time."""
 
 import pytest
-from msgspec import UNSET
 
 from holdfast.events import Health
 from holdfast.events.health import HealthSignal
@@ -14,7 +13,6 @@ from holdfast.events.ownership import (
 )
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import Tick, Write
-from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
@@ -151,15 +149,6 @@ def test_no_room_is_kept_for_a_group_whose_requirement_fails_to_start() -> None:
     world.kill("alpha")
     world.run(20.0)
     assert "g1" in starts(world, world.now - 20.0)
-
-
-def test_the_state_of_an_earlier_version_places_each_group_by_itself() -> None:
-    world = world_of(nodes=THREE, policies=NARROW_FOLLOWER)
-    state = world.deciders[world.leader() or ""]
-    assert state is not None
-    here = [state.nodes["alpha"].boot or ""]
-    assert choose(state, "g1", world.now, here).target == "delta"
-    assert choose(replace(state, rules_of_1_1=UNSET), "g1", world.now, here).target == "beta"
 
 
 # --- dependencies ---------------------------------------------------------------------------

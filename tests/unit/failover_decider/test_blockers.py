@@ -127,15 +127,6 @@ def test_a_rollout_that_must_move_groups_does_not_begin(harm, code):
     assert refusals(anyway=True) == refusals(empties=False) == []
 
 
-@EACH_FINDING
-def test_a_journal_of_1_1_replays_without_these_refusals(harm, code):
-    world = started()
-    harm(world)
-    leader = world.leader()
-    world.deciders[leader] = replace(world.deciders[leader], rules_of_2_0=False)
-    assert isinstance(switch_over(world), Begun)
-
-
 def test_status_fails_for_data_on_a_former_owner_until_it_is_settled():
     world = started()
     keep_data(world)

@@ -77,15 +77,6 @@ def test_it_is_refused_while_a_group_that_it_lacks_may_run() -> None:
     assert objection(state, world.file, fewer) == ""
 
 
-def test_it_is_refused_while_an_earlier_version_would_not_take_it_over() -> None:
-    world = at_rest(cluster(groups=1))
-    world.hosts["beta"].follows = False
-    world.run(1.0)
-    state = world.deciders[world.leader() or ""]
-    assert state is not None
-    assert "beta runs an earlier version" in objection(state, world.file, cluster(groups=2))
-
-
 def test_it_is_refused_when_it_changes_who_votes_or_what_a_loss_costs() -> None:
     world = at_rest(cluster(groups=1))
     state = world.deciders[world.leader() or ""]

@@ -11,13 +11,11 @@ from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.rules.starting import start_stopped
 from holdfast.failover_decider.core.state import Cause, NodeView, State, initial
-from holdfast.failover_decider.inputs.codec import Snapshot, decode_snapshot, encode_snapshot
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.summary import VolumeSummary, summaries
 from holdfast.timing import PROFILES
 from holdfast.wire import RecoveryPulse
 from holdfast.wire.volumes import MemberPulse, VolumePulse
-from tests.support.decider_world import World
 
 NOW = 100.0
 
@@ -157,22 +155,6 @@ def test_a_copy_that_differs_comes_last_and_still_takes_over() -> None:
     marked = copy("in_sync", differs=2, differs_from="beta")
     assert choose(state(cluster(), marked, copy("in_sync")), "g", NOW, []).target == "beta"
     assert choose(state(cluster(), marked, copy("behind")), "g", NOW, []).target == "alpha"
-
-
-def test_a_snapshot_has_only_the_fields_of_a_copy_that_0_2_0_reads() -> None:
-    """Its what-if refuses any other. A field that changes a decision stays while it is set."""
-    released = (
-        "volume driver standing blank problem intact split role epoch record size frozen in_sync "
-        "following members clients socket export reached_for filled not_grown never_member "
-        "earlier_tls"
-    )
-    marked = copy("in_sync", differs=2, differs_from="alpha")
-    made = state(cluster(), copy("in_sync", undoes_repairs=True), marked)
-    world = World(cluster())
-    raw = encode_snapshot(Snapshot(state=made, voter=world.voters["alpha"], now=NOW))
-    (plain,) = msgspec.msgpack.decode(raw)["state"]["nodes"]["alpha"]["volumes"]
-    assert set(plain) <= set(released.split(" "))
-    assert decode_snapshot(raw).state.nodes["beta"].volumes == (marked,)
 
 
 def test_among_copies_in_sync_one_that_lost_power_comes_last() -> None:

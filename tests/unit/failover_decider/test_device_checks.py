@@ -4,7 +4,6 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from msgspec import UNSET
 
 from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
@@ -124,14 +123,6 @@ def test_only_on_restores_the_trust(then: str, trusted: bool) -> None:
     shown = status(world.deciders[world.leader()], world.now).nodes[0].signals
     assert ["not trusted until it says on" in one.reason for one in shown] == [True] * (not trusted)
     assert fails_over(world) == trusted
-
-
-def test_the_journal_of_an_earlier_version_forgets_as_it_did() -> None:
-    world = world_whose_devices_say("off")
-    for place, state in world.deciders.items():
-        world.deciders[place] = replace(state, rules_of_0_5=UNSET)
-    checked_again(world, "failed")
-    assert fails_over(world)
 
 
 class Remembering(World):

@@ -11,7 +11,6 @@ from holdfast.events.incidents import IncidentOpened, IncidentResolved
 from holdfast.events.ownership import DecisionMade, DecisionRefused
 from holdfast.events.sentences import sentence
 from holdfast.failover_decider.core.rules.precautions import NEW_LEADER_WAITS
-from holdfast.failover_decider.inputs.codec import decode_state, encode_state
 from holdfast.failover_decider.whatif.prediction import predict
 from holdfast.structs import replace
 from holdfast.wire.pulses import Diagnosed
@@ -75,22 +74,10 @@ def test_an_incident_carries_the_cause_whoever_named_it(by_recovery: bool) -> No
     world.run(7.0)
     cause = "memory_limit" if by_recovery else "application"
     opened, resolved = world.of(IncidentOpened, IncidentResolved)
-    assert (opened.cause, resolved.cause) == (cause, cause)
+    # The leader names a cause with its decision, which waits for the target's preflight.
+    assert (opened.cause, resolved.cause) == (cause if by_recovery else "", cause)
     assert f"(cause: {cause.replace('_', ' ')})" in sentence(resolved, "group/g0")
     assert len(causes(world)) == (not by_recovery)
-
-
-def test_a_state_from_the_journal_of_an_earlier_version_decides_as_it_did() -> None:
-    world = running()
-    for place, state in world.deciders.items():
-        stored = msgspec.msgpack.decode(encode_state(state))
-        del stored["diagnosed"]
-        world.deciders[place] = decode_state(msgspec.msgpack.encode(stored))
-    world.finds("alpha", "smart-sda")
-    world.run(6.0)
-    world.kill("alpha")
-    world.run(3.0)
-    assert (moves(world), causes(world)) == ([("g0", "owner_proven_dead", "beta")], [])
 
 
 def test_report_only_names_the_cause_once_and_moves_nothing() -> None:
@@ -148,7 +135,6 @@ def test_a_stop_without_effect_is_not_repeated_until_an_operator_clears_it() -> 
 
 def test_a_target_that_fails_its_preflight_is_refused_once() -> None:
     world = running()
-    world.hosts["beta"].looks = True
     world.hosts["beta"].unable["g0"] = "a program is missing"
     world.finds("alpha", "smart-sda")
     world.run(17.0)

@@ -1,4 +1,4 @@
-"""A place's part of `holdfast report`, from journals as the released version writes them."""
+"""A place's part of `holdfast report`, from stored journals."""
 
 import random
 

@@ -3,7 +3,6 @@
 from datetime import UTC, datetime
 from typing import Any
 
-import msgspec
 import pytest
 
 from holdfast.config.window import parse
@@ -27,7 +26,6 @@ from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core.messages import LeadAsked, OverridesSeen, Windows
 from holdfast.failover_decider.core.overrides import CATCHES_UP
 from holdfast.failover_decider.core.rules.planned import open_windows
-from holdfast.failover_decider.inputs.codec import decode_state, encode_state
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, LeadRequest, MarkStatus, Refused
@@ -240,17 +238,6 @@ def test_starts_after_ordered_stops_are_no_moves() -> None:
         world.run(3.0)
     flap(world, 1)
     assert (world.record().owner, marks(world)) == ("beta", [])
-
-
-def test_the_journal_of_an_earlier_version_counts_the_first_start_as_it_did() -> None:
-    world = World(cluster(policies={"g0": {"max_moves": 1}}))
-    for place, state in world.deciders.items():
-        stored = msgspec.msgpack.decode(encode_state(state))
-        del stored["rules_of_0_5"]
-        world.deciders[place] = decode_state(msgspec.msgpack.encode(stored))
-    world.run(10.0)
-    flap(world, 1)
-    assert world.emitted(QuarantineBegan)
 
 
 def test_what_fails_in_maintenance_leads_to_no_quarantine() -> None:

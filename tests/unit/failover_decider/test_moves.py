@@ -2,7 +2,6 @@
 
 from itertools import pairwise
 
-import msgspec
 import pytest
 
 from holdfast.events import Health
@@ -20,7 +19,6 @@ from holdfast.events.ownership import (
 )
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import OrderAnswered, Recording, Write
-from holdfast.failover_decider.inputs.codec import decode_state, encode_state
 from holdfast.ownership import Phase
 from holdfast.wire import Order, OrderReply
 from tests.support.decider_world import TIMING, World, cluster
@@ -99,19 +97,6 @@ def test_waiting_for_a_fence_device_or_a_lease_is_booked_as_fence(fencing: str) 
     assert list(move.phases) == ["suspect", "decide", "fence", "start"]
     assert move.phases["fence"] > 1.0
     assert move.phases["decide"] < 0.5
-
-
-def test_the_journal_of_an_earlier_version_books_that_wait_as_it_did(world: World) -> None:
-    for place, state in world.deciders.items():
-        stored = msgspec.msgpack.decode(encode_state(state))
-        del stored["books_fence_wait"]
-        world.deciders[place] = decode_state(msgspec.msgpack.encode(stored))
-    lost = world.now
-    world.fence_says["alpha"] = lambda _: ("off" if world.now > lost + 3.0 else "failed", "")
-    world.kill("alpha")
-    world.run(30.0)
-    (move,) = world.emitted(MoveCompleted, since=lost)
-    assert move.phases["decide"] > 1.0
 
 
 def test_a_leader_that_steps_down_forgets_what_it_did_not_store(world: World) -> None:

@@ -25,6 +25,7 @@ from holdfast.failover_decider.inputs.journal import (
     segments_of,
 )
 from holdfast.failover_decider.replay import gist
+from holdfast.failover_decider.replay.__main__ import replay as replay_folder
 from holdfast.failover_decider.replay.public_record import compare
 from holdfast.failover_decider.replay.run import Replay
 from tests.simulation.simulator import decider as simulated
@@ -63,6 +64,29 @@ async def test_whatever_happens_a_replay_is_exact(seed: int, tmp_path: Path) -> 
         assert replay.same, (name, [s.first for s in replay.segments if s.first])
         assert not any(segment.reworded for segment in replay.segments), name
         assert replay.readable, [s.problem for s in replay.segments]
+
+
+async def test_the_journal_of_a_version_with_other_rules_is_read_and_not_replayed(tmp_path):
+    await a_failover(tmp_path)
+    present = replay_folder(tmp_path / "beta.1", None)
+    (file,) = (tmp_path / "beta.1").rglob("*.inputs")
+    segment = Segment(file)
+    entries = list(segment.entries())
+    state = msgspec.msgpack.decode(segment.head.state) | {"rules_of_1_1": True}
+    head = msgspec.structs.replace(
+        segment.head, version="1.1.0", state=msgspec.msgpack.encode(state)
+    )
+    file.unlink()
+    writer = SegmentWriter(file, head)
+    writer.append(entries)
+    writer.end("upgraded")
+
+    report = replay_folder(tmp_path / "beta.1", None)
+    (read,), (again,) = report.journals[0].segments, present.journals[0].segments
+    assert (read.replayed, read.version, read.problem) == (False, "1.1.0", "")
+    assert (read.steps, read.made) == (again.steps, again.made)
+    assert not report.readable, "nothing was replayed"
+    assert replay_folder(tmp_path, None).readable
 
 
 def emitted(event, **changed):

@@ -136,8 +136,6 @@ def test_a_stop_without_effect_ends_no_host_and_the_group_stays() -> None:
 
 def asking(**changes: object) -> World:
     world = World(cluster(**changes))  # type: ignore[arg-type]
-    for host in world.hosts.values():
-        host.looks = True
     world.run(10.0)
     return world
 
@@ -178,14 +176,6 @@ def test_a_failback_asks_both_ends_first(unable: str) -> None:
     assert {("g0", "alpha"), ("g0", "beta")} <= set(world.asked)
     assert world.record().owner == ("beta" if unable else "alpha")
     assert world.record().epoch == (2 if unable else 3)
-
-
-def test_hands_of_an_earlier_version_are_not_asked() -> None:
-    world = running(policies={"g0": {"failback": "automatic", "failback_after": 20.0}})
-    world.ask("switchover")
-    world.run(60.0)
-    assert world.asked == []
-    assert world.record().owner == "alpha"
 
 
 def test_a_node_that_cannot_run_it_is_no_choice_and_says_why() -> None:

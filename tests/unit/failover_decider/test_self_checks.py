@@ -84,7 +84,7 @@ def test_a_link_is_reported_only_if_another_voter_reaches_its_end():
 
     assert cut_off({"witness"}, of_beta(reaches=["alpha", "witness"])) == ["witness"]
     assert cut_off({"witness"}, of_beta(reaches=["alpha"])) == []
-    assert cut_off({"witness"}, of_beta()) == [], "an earlier version does not say"
+    assert cut_off({"witness"}, of_beta()) == [], "it has not said yet"
 
 
 def test_a_store_is_replaced_only_while_a_majority_follows_without_it():

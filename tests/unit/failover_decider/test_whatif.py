@@ -219,7 +219,4 @@ def test_a_snapshot_fits_the_bus() -> None:
     reply = pack(taken)
     assert isinstance(reply, SnapshotReply)
     assert len(msgspec.json.encode(reply)) < MAX_MESSAGE_BYTES / 8
-    # Without what only publishing needs, which an earlier console would refuse.
-    unset, replace = msgspec.UNSET, msgspec.structs.replace
-    groups = {n: replace(g, record=replace(g.record, event=unset)) for n, g in state.groups.items()}
-    assert unpack(reply) == replace(taken, state=replace(state, groups=groups, rules_of_0_9=unset))
+    assert unpack(reply) == taken

@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 from holdfast import clock
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
-from holdfast.failover_decider.inputs.codec import _without_differences
 from holdfast.failover_decider.shell import comparisons
 from holdfast.notifier.core.notifications import notable
 from holdfast.structs import replace
@@ -48,14 +47,6 @@ def test_a_group_in_maintenance_wakes_nobody():
     world.run(1.0)
     withhold(world)
     assert (world.of(IncidentOpened), wrong(world)) == ([], [])
-
-
-def test_a_snapshot_lacks_the_field_that_an_earlier_console_would_refuse():
-    world = started()
-    withhold(world)
-    pulse = leader(world).nodes["alpha"].recovery
-    assert pulse.groups[0].withheld
-    assert not _without_differences(pulse).groups[0].withheld
 
 
 async def test_comparisons_leave_a_slow_node_its_pause_and_wait_for_a_starved_group(monkeypatch):

@@ -223,7 +223,9 @@ def test_report_only_has_no_limit_but_is_reported(world: World, named) -> None:
     assert "`report_only`" in reason
 
 
-def test_an_entry_of_an_earlier_version_counts_from_the_next_signal(world: World) -> None:
+def test_an_entry_that_was_stored_without_its_time_counts_from_the_next_signal(
+    world: World,
+) -> None:
     times_out(world, Cause.OWN_LOAD)
     stored = msgspec.to_builtins(world.stored)
     del stored["withheld"]["web"]["since"], stored["withheld"]["web"]["named"]

@@ -1,7 +1,6 @@
 """What a resource started is held by its control group, or by its kinship where there is none."""
 
 import asyncio
-import contextlib
 import os
 import signal
 from collections.abc import Iterator
@@ -13,7 +12,6 @@ from holdfast import ids
 from holdfast.config.model import CommandResource
 from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery.core.state import ResourceState
 from holdfast.recovery.shell import ancestry
 from holdfast.workloads import processes, termination
 from holdfast.workloads.processes import Workload
@@ -80,27 +78,6 @@ async def test_hands_that_begin_anew_find_the_group_again(group: Cgroup, tmp_pat
     assert (await again.kind.stop(again.action("stop"))).found
     assert gone(stray)
     assert not group_of(tmp_path).path.exists()
-
-
-async def test_what_an_older_version_started_comes_into_its_group(
-    group: Cgroup, tmp_path: Path
-) -> None:
-    script = "env -i setsid sleep 7654 & sleep 7654"
-    token = ids.uuid7()
-    old = await asyncio.create_subprocess_exec("/bin/sh", "-c", script, process_group=0)
-    try:
-        await until(lambda: len(proctable.family({old.pid})) == 3)  # they were there before us
-        known = ResourceState(token=token, instance=processes.identify(old.pid).instance)
-        web = Resource(tmp_path, "")
-        web.kind.hold(known)
-        await until(lambda: (web.follower.poll(), len(group_of(tmp_path).pids()) >= 3)[1])
-        web.known = known
-        assert (await web.kind.stop(web.action("stop"))).found
-        assert group_of(tmp_path).pids() == set()
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(old.pid, signal.SIGKILL)
-        await old.wait()
 
 
 @pytest.mark.skipif(not Path("/proc/thread-self/children").exists(), reason="CONFIG_PROC_CHILDREN")

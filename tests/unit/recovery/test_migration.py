@@ -2,7 +2,6 @@
 
 import random
 from dataclasses import dataclass, replace
-from typing import Literal
 
 import msgspec
 import pytest
@@ -363,17 +362,6 @@ def test_a_shutdown_falls_back_to_a_stop_in_bounded_time(source, trouble):
     assert (source.done, source.phase, source.state.wake_at()) == (STOPS, "stopped", None)
 
 
-class EarlierOrder(msgspec.Struct):
-    action: Literal["start", "stop"]
-
-
-class EarlierState(msgspec.Struct):
-    """What 0.6.0 demands of the fields that have new values. It ignores unknown fields."""
-
-    order: EarlierOrder | None
-    work: None
-
-
 @pytest.mark.parametrize("seed", range(4))
 def test_any_sequence_keeps_stale_memory_from_the_volumes_and_comes_to_rest(seed):
     chance = random.Random(seed)
@@ -386,7 +374,6 @@ def test_any_sequence_keeps_stale_memory_from_the_volumes_and_comes_to_rest(seed
         host.order("stop", host.state.epoch + 9, "last")
         host.settle()
         assert (host.phase, host.arrived, host.running) == ("stopped", "", {})
-        msgspec.json.decode(msgspec.json.encode(host.stored), type=EarlierState)
 
 
 def disturb(host, chance, not_after):

@@ -7,7 +7,6 @@ from msgspec import UNSET
 from holdfast.codes import Code, Coded
 from holdfast.events.fields import Health, Layer
 from holdfast.failover_decider.core.messages import ScheduleAsked
-from holdfast.failover_decider.inputs.codec import Snapshot, encode_snapshot
 from holdfast.failover_decider.status.reply import status
 from holdfast.kinds.vm import states
 from holdfast.lease.voter import forgotten
@@ -20,7 +19,7 @@ from tests.support import recovery_world
 from tests.support.decider_world import World, cluster
 from tests.support.monitor_core import Run
 
-OLD_WORDS, NEW_WORDS = "node alpha is not in maintenance", "all is as you ask"
+PHRASE, NEW_WORDS = "it is paused", "all is as you ask"
 
 
 def sent(message):
@@ -35,18 +34,18 @@ def world() -> World:
 
 
 @pytest.mark.parametrize(
-    ("code", "reason", "needless"),
+    ("code", "reason", "paused"),
     [
-        (Code.NEEDLESS, NEW_WORDS, True),
-        (Code.PAUSED, OLD_WORDS, False),
-        (UNSET, OLD_WORDS, True),
+        (Code.PAUSED, NEW_WORDS, True),
+        (Code.NEEDLESS, PHRASE, False),
+        (UNSET, PHRASE, True),
         (UNSET, NEW_WORDS, False),
-        ("of_a_later_version", OLD_WORDS, True),
+        ("of_a_later_version", PHRASE, True),
         ("of_a_later_version", NEW_WORDS, False),
     ],
 )
-def test_the_phrase_counts_only_without_a_known_code(code, reason, needless):
-    assert sent(Refused(reason=reason, code=code)).needless is needless
+def test_the_phrase_counts_only_without_a_known_code(code, reason, paused):
+    assert Code.PAUSED.applies(code, reason) is paused
 
 
 def test_a_message_takes_a_coded_reason_as_its_text():
@@ -74,21 +73,8 @@ def test_the_code_of_a_vote_reaches_the_status_and_leaves_it_again(world):
     world.voters["gamma"] = forgotten(known, world.now)
     reply = reported()
     assert replace(reply, notices={"gamma": NEW_WORDS}).notice_says("gamma", Code.NO_MEMORY)
-    assert replace(reply, notice_codes={}).notice_says("gamma", Code.NO_MEMORY)
     world.voters["gamma"] = known
     assert reported().notice_codes == {}
-
-
-def test_a_snapshot_has_no_code_because_an_older_console_refuses_unknown_fields(world):
-    world.voters["gamma"] = forgotten(world.voters["gamma"], world.now)
-    world.finds("beta", "container", "degraded", code=Code.PAUSED)
-    beta = world.hosts["beta"]
-    beta.groups["g0"] = replace(beta.groups["g0"], code=Code.LEASE_PASSED)
-    world.run(2.0)
-    state = world.deciders["alpha"]
-    assert msgspec.msgpack.encode(state).count(b"code") == 3
-    snapshot = Snapshot(state=state, voter=world.voters["alpha"], now=world.now)
-    assert b"code" not in encode_snapshot(snapshot)
 
 
 def watched(run: Run, probe: str, health: Health, reason: str) -> SignalSummary:

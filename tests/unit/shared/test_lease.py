@@ -222,14 +222,9 @@ def test_majorities_of_two_electorates_are_never_counted_for_one_lease() -> None
     )
 
 
-@pytest.mark.parametrize("unnamed", [True, False])
-def test_a_request_that_names_no_voters_counts_only_where_the_memory_is_as_old(
-    unnamed: bool,
-) -> None:
-    voter = VoterState(name="v", started=0.0, max_ttl=TTL, electorate="a,b,c", unnamed=unnamed)
-    vote = answer(voter, _claim("a", 1), 100.0).vote
-    assert vote.granted == unnamed
-    assert unnamed or "none named" in vote.reason
+def test_a_request_that_names_no_voters_does_not_count() -> None:
+    voter = VoterState(name="v", started=0.0, max_ttl=TTL, electorate="a,b,c")
+    assert not answer(voter, _claim("a", 1), 100.0).vote.granted
 
 
 def test_the_storm_is_no_calm() -> None:

@@ -1,4 +1,4 @@
-"""A service closes what an earlier version left readable in its state folder."""
+"""A service closes what was stored readable in its state folder."""
 
 from holdfast.local.state_folder import StateFolder
 

@@ -34,7 +34,7 @@ from holdfast.local.program_logs import ProgramLog
 from holdfast.recovery.shell.roles import RoleCommands
 from holdfast.storage_replication.shell.drivers import nas
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
-from holdfast.wire import MAX_MESSAGE_BYTES, Refused
+from holdfast.wire import MAX_MESSAGE_BYTES
 from holdfast.wire.logs import MAX_FILES, MAX_LINES, LogsRequest
 from holdfast.workloads.deadman import DeadMan
 from tests.support.waiting import until
@@ -228,9 +228,3 @@ def test_the_largest_reply_fits_into_a_message(tmp_path):
     reply = read_logs(tmp_path, group, lines=MAX_LINES)
     assert (len(reply.logs), reply.omitted) == (MAX_FILES, 100 - MAX_FILES)
     assert len(msgspec.json.encode(reply)) <= MAX_MESSAGE_BYTES
-
-
-async def test_a_request_without_a_verified_signature_gets_no_log(tmp_path):
-    request = LogsRequest(operator="ann", name="web")
-    reply = await log_reading.answer(tmp_path, log_reading.NODE_FOLDERS, request)
-    assert isinstance(reply, Refused)

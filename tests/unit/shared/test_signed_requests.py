@@ -251,19 +251,13 @@ async def test_a_confirmation_is_taken_only_from_the_key_that_made_it(service: S
     assert service.done == [confirmed]
 
 
-async def test_an_unsigned_request_of_an_upgraded_cluster_is_recorded_as_such(
-    service: Service,
-) -> None:
+async def test_no_list_admits_an_unsigned_request(service: Service) -> None:
     service.list_operators(unsigned=True)
-    await service.signed(STOP, "ann")
-    await service.gets(service.done[0], {})
-    await service.gets(replace(STOP, operator="x" * 100), {})
-    assert service.done[1] == replace(STOP, operator="ann (unsigned)")
-    assert service.done[2].operator == "x" * 89 + " (unsigned)"
+    assert isinstance(await service.gets(STOP, {}), Refused)
     (service.secrets / operators.FILE).write_text("{")
-    assert "cannot be read" in (await service.gets(STOP, {})).reason
+    assert "cannot be read" in (await service.signed(STOP, "ann")).reason
     await service.gets(StatusRequest(), {})
-    assert service.done[3:] == [StatusRequest()]
+    assert service.done == [StatusRequest()]
 
 
 async def test_a_web_key_asks_only_what_the_page_offers_for_who_may_act(service: Service) -> None:

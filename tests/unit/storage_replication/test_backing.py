@@ -64,7 +64,9 @@ async def test_a_file_of_the_same_number_is_another_one_by_its_mark(tmp_path: Pa
     assert "mark none now" in refused(tmp_path)
 
 
-async def test_a_copy_of_an_older_holdfast_takes_what_it_is_on(tmp_path: Path) -> None:
+async def test_a_copy_that_was_stored_without_its_backing_takes_what_it_is_on(
+    tmp_path: Path,
+) -> None:
     start(tmp_path)
     (tmp_path / "own" / NAME).unlink()
     start(tmp_path)

@@ -46,12 +46,6 @@ def test_the_record_keeps_the_highest_generation_of_this_very_copy():
     assert generations.remember(record, replace(OF_B, generation=9), "removed") == record
 
 
-def test_a_data_path_without_generations_is_not_taken_for_stale():
-    earlier = replace(OF_B, version=0, generation=0)
-    assert not generations.is_stale(led(), earlier)
-    assert generations.remember(led(), earlier, "B") == led()
-
-
 def test_only_the_sound_primary_of_the_record_resyncs():
     record = transitions.take_out(led(), "a", 1, "b", at=AT)
     assert behind(led(), STATE, CLOCKS) == []

@@ -2,13 +2,10 @@
 
 from collections.abc import Iterator
 
-import msgspec
 import pytest
 
-from holdfast.storage_replication.engine import handshake
 from holdfast.storage_replication.engine.flush_pattern import FlushPattern
 from holdfast.storage_replication.engine.frames import SIZE, Frame, Kind, parse
-from holdfast.storage_replication.engine.primary import Primary
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import content
 from tests.simulation.volumes.wires import End
@@ -112,12 +109,3 @@ def test_a_flush_is_expected_after_two_equal_gaps(requests: str, expected: str) 
             pattern.flushed()
         seen += "W" if request == "w" and pattern.wrote() else request
     assert seen == expected
-
-
-def test_a_replica_of_the_released_version_gets_no_flag_that_it_does_not_know(pair: Pair) -> None:
-    released = {"intact": True, "resyncing": False, "active": handshake.pack_active([], 1)}
-    primary: Primary = pair.primary
-    (peer,) = primary.members.peers.values()
-    assert handshake.welcome(primary.stream, peer, msgspec.msgpack.encode(released))
-    pair.write(1, fua=True)
-    assert pair.finish() == [[WRITE, FLUSH], [APPLIED], [FLUSHED]]

@@ -68,8 +68,7 @@ def test_an_idle_volume_keeps_its_generation():
     assert [machine.disk.generation.number for machine in world.machines.values()] == before
 
 
-def test_what_an_earlier_version_wrote_in_between_is_no_evidence():
-    """That version rewrites the superblock without the fields that it does not know."""
+def test_a_superblock_that_was_stored_without_samples_is_no_evidence():
     world, leader, _ = aged("b")
     b = world.machines["b"]
     world.cuts.add(frozenset("ab"))

@@ -8,11 +8,11 @@ from pathlib import Path
 import uvloop
 
 from holdfast.config.load import load
-from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.data_path.admission import Admission
 from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.data_path.link_listener import MAX_LINKS, LinkListener
 from holdfast.storage_replication.engine.frames import Frame
+from tests.support.certificates import issue_listed
 from tests.support.cluster_file import write_cluster_file
 
 TIMES = 60
@@ -34,7 +34,7 @@ def secrets_in(folder: Path) -> Path:
     """Of the place alpha."""
     places = load(write_cluster_file(folder, [])).places()
     (folder / "secrets" / "alpha").mkdir(parents=True)
-    issue_missing(places, [], folder / "secrets", {})
+    issue_listed(places, [], folder / "secrets")
     return folder / "secrets" / "alpha"
 
 

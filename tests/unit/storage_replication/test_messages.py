@@ -18,7 +18,7 @@ from holdfast.storage_replication.engine.frames import (
     encode,
     parse,
 )
-from holdfast.storage_replication.engine.handshake import Hello, Refusal, Welcome
+from holdfast.storage_replication.engine.handshake import VERSION, Hello, Refusal, Welcome
 from holdfast.storage_replication.engine.ports import TimeSlices
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
@@ -109,7 +109,9 @@ def test_a_reason_that_is_too_long_is_cut() -> None:
 
 def welcome(active: bytes) -> bytes:
     """Of a member that has forgotten nothing."""
-    return msgspec.msgpack.encode(Welcome(intact=True, resyncing=False, active=active))
+    return msgspec.msgpack.encode(
+        Welcome(intact=True, resyncing=False, active=active, version=VERSION)
+    )
 
 
 @pytest.fixture(scope="module")

@@ -3,7 +3,6 @@
 import errno
 import socket
 
-import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -14,7 +13,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.catch_up import behind
 from holdfast.storage_replication.shell.restore.writing import Writer, received
 from holdfast.structs import replace
-from holdfast.volumes import Restoring, VolumeRecord
+from holdfast.volumes import Restoring
 from holdfast.wire.restores import PIECE
 from tests.support.clocks import CLOCKS
 from tests.unit.storage_replication.test_catch_up import OF_B, STATE, led
@@ -119,16 +118,6 @@ def test_no_mark_after_a_start_nor_on_a_smaller_volume():
         restores.mark(transitions.promote(led(), "b", 2, {"a"}, "").record, mark, 1, 4096)
     with pytest.raises(ChangeRefused, match="at least 4097"):
         restores.mark(led(), mark, 1, 4097)
-
-
-def test_no_mark_after_an_earlier_version_has_written_the_record():
-    stored = msgspec.to_builtins(led())
-    for member in stored["members"].values():
-        del member["keeps_mark"]
-    record = generations.remember(msgspec.convert(stored, VolumeRecord), STATE, "A")
-    with pytest.raises(ChangeRefused, match="of b is not known to keep"):
-        marked(record)
-    assert marked(generations.remember(record, OF_B, "B")).restoring
 
 
 class Disk:

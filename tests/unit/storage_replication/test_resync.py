@@ -21,13 +21,13 @@ def bitmap(count):
     return bits
 
 
-def resync_of(content, seed=SEED):
+def resync_of(content):
     """All of a file is marked."""
     file = SimFile(Power(Loop(1)), len(content))
     file.restore(content)
     dirty = bitmap(len(content) // CHUNK)
     dirty.fill(True)
-    resync = Resync(dirty, file, GEOMETRY, len(content), seed)
+    resync = Resync(dirty, file, GEOMETRY, len(content), SEED)
     resync.piece = 2 * CHUNK
     return resync, dirty
 
@@ -75,12 +75,6 @@ def test_data_of_the_member_in_a_hole_is_compared():
     assert resync.answer_hole(0, 10 * CHUNK + BLOCK)
     assert resync.next(8, True) == (10 * CHUNK, 2 * CHUNK, False)
     assert resync.next(8, True) == (12 * CHUNK, 52 * CHUNK, True)
-
-
-def test_a_member_of_an_earlier_version_is_asked_for_its_checksums_only():
-    resync, _ = resync_of(bytes(4 * CHUNK), seed=None)
-    assert resync.next(1, True) == (0, CHUNK, False)
-    assert resync.answer(0, digests(bytes(CHUNK), BLOCK)) == []
 
 
 def away():

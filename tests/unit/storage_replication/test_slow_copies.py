@@ -5,7 +5,6 @@ from collections.abc import Callable
 import pytest
 
 from holdfast.events import Draft
-from holdfast.storage_replication import control
 from holdfast.storage_replication.core.slow_copies import SlowCopies
 from holdfast.storage_replication.shell.reports import Reports
 from tests.support.volume_world import quiet
@@ -66,12 +65,3 @@ def test_a_primary_times_a_flush_on_each_copy() -> None:
     for one, (count, seconds) in zip(times, before, strict=True):
         assert one.count > count
         assert 0 < one.seconds - seconds < 1
-
-
-def test_the_state_of_an_earlier_data_path_has_no_flushes() -> None:
-    line = b"""{"type": "state", "volume": "v", "uuid": "u", "member": "a", "pid": 1, "epoch": 1,
-        "role": "primary", "primary": "a", "size": 1, "port": 1, "intact": true,
-        "resyncing": false, "fallback": false}"""
-    state = control.from_data_path(line)
-    assert isinstance(state, control.State)
-    assert SlowCopies().take(state.flushes, 100.0, 2.0) == {}

@@ -11,6 +11,7 @@ import pytest
 
 from holdfast.config.volumes import VolumeMember
 from holdfast.prose import limits
+from holdfast.storage_replication import control
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.replicated import removal, supervisor
 from holdfast.storage_replication.shell.replicated.agent import Agent
@@ -201,3 +202,27 @@ def test_how_a_volume_is_served_outlasts_its_entry_in_the_configuration(tmp_path
     assert removal.load_copy(served.folder) is None
     removal.save_copy(served)
     assert removal.load_copy(served.folder) == served
+
+
+async def test_an_outdated_data_path_ends_the_service_and_gets_no_order(tmp_path: Path) -> None:
+    where, received = place(tmp_path), asyncio.Future[bytes]()
+    instance = where.make_instance()
+    state = control.State(
+        volume=where.volume, member="a", uuid="u", size=4096, role="primary", epoch=1, port=0,
+        pid=0, primary="a", intact=True, resyncing=False, fallback=False,
+        version=control.VERSION - 1,
+    )  # fmt: skip
+
+    async def data_path(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(control.encode(state))
+        received.set_result(await reader.read())
+        writer.close()
+
+    async with (
+        await asyncio.start_unix_server(data_path, where.control_socket),
+        supervised(where, instance) as (paths, task, ended),
+        asyncio.timeout(30),
+    ):
+        with pytest.raises(supervisor.OutdatedDataPath):
+            await task
+        assert (await received, ended, paths.ready.is_set()) == (b"", [], False)

@@ -49,5 +49,5 @@ def test_a_former_primary_remembers_until_it_follows_another():
     assert after([state(0), state(None, settled=True, **replica)], known=KNOWN) == {}
 
 
-def test_a_data_path_of_an_earlier_version_leaves_the_amount_unknown():
+def test_a_data_path_that_counts_no_writes_leaves_the_amount_unknown():
     assert after([state(None), state(None)]) == {"beta": Unshared(since=TIMES[0])}

@@ -29,7 +29,6 @@ UNRESTORED = {**LED.members, "b": replace(LED.members["b"], unrestored=True)}
         (LED, replace(STANDBY, stale=True), False, "not in sync"),
         (replace(LED, members=UNRESTORED), STANDBY, False, "restore"),
         (replace(LED, epoch=2), STANDBY, False, "no standby at epoch 1"),
-        (LED, replace(STANDBY, version=2), False, "earlier version"),
     ],
 )
 def test_an_unfit_copy_is_refused(record, state, asynchronous, problem):

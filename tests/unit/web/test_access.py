@@ -84,7 +84,7 @@ def test_a_cluster_on_this_machine_avoids_a_port_that_is_taken(tmp_path: Path) -
     assert web_pages.environment(tmp_path) is None
 
 
-def test_keys_of_an_earlier_version_still_configure_the_bus(tmp_path: Path) -> None:
+def test_stored_keys_without_those_of_the_page_still_configure_the_bus(tmp_path: Path) -> None:
     credentials.initialise(cluster(), tmp_path)
     keys = {
         user: key for user, key in credentials.read_register(tmp_path).items() if "web@" not in user

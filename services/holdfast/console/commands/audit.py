@@ -59,9 +59,10 @@ async def audit_replay(
     """Replay the deciders' recorded inputs, and compare rules, targets and epochs.
 
     The decisions are also compared with the event log, from the running cluster or from a file.
+    What a version before 2.0.0 recorded is listed and compared with the log, but not replayed.
 
     The command exits with 0 if the results are the same, 1 if they differ, and 2 if something
-    cannot be read.
+    cannot be read or nothing was replayed.
 
     Parameters
     ----------
@@ -132,6 +133,10 @@ def show(report: dict[str, Any], console: Console) -> None:
             console.print(Text(problem, "red"))
         for segment in journal["segments"]:
             _differences(segment, console)
+        skipped = {one["version"] for one in journal["segments"] if not one["replayed"]}
+        for version in sorted(skipped):
+            text = f"the segments of version {version} are not replayed: use that version for them"
+            console.print(Text(text, "yellow"))
         if journal["record"] is not None:
             _compared(journal["record"], console)
     console.print(_verdict(report))
@@ -152,7 +157,9 @@ def _segments(journal: dict[str, Any]) -> Table:
             segment["wall"][:19].replace("T", " "),
             f"{segment['seconds']:.0f}",
             *(str(segment[name]) for name in ("steps", "made", "refused")),
-            Text(str(differences), "bold red" if differences else "green"),
+            Text(str(differences), "bold red" if differences else "green")
+            if segment["replayed"]
+            else "-",
             Text(segment["ended"]),
         )
     return table
@@ -191,11 +198,14 @@ def _compared(compared: dict[str, Any], console: Console) -> None:
 
 def _verdict(report: dict[str, Any]) -> Text:
     segments = [segment for journal in report["journals"] for segment in journal["segments"]]
+    segments = [segment for segment in segments if segment["replayed"]]
     steps = sum(segment["steps"] for segment in segments)
     decisions = sum(segment["made"] + segment["refused"] for segment in segments)
     counted = f"{steps} steps, {decisions} decisions"
     if not report["same"]:
         return Text(f"Not the same: {counted}", "bold red")
+    if not segments:
+        return Text("Nothing was replayed", "yellow")
     if not report["readable"]:
         return Text(f"The same as far as it could be read: {counted}", "yellow")
     if any(segment["reworded"] for segment in segments):

@@ -14,6 +14,7 @@ from holdfast.console.backups import (
     files_of_place,
     in_the_way,
     same_content,
+    with_current_keys,
     write_backup,
 )
 from holdfast.console.frame.endings import exit_code
@@ -92,7 +93,7 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
     place
         Unpack only the cluster file and this place's keys, in the layout that the place needs.
     """
-    found = read(file)
+    found = with_current_keys(read(file))
     wanted = all_files(found) if place is None else files_of_place(found, place, file)
     event_log = out / EVENT_LOG if place is None and found.event_log else None
     taken = [str(path) for path in in_the_way(out, wanted)]

@@ -32,7 +32,7 @@ from holdfast.console.deploy.steps import Files, Found, manifest_of
 from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed
 from holdfast.console.light_witness import installing, user_service
-from holdfast.console.provision import certificates, credentials, nbd_clients
+from holdfast.console.provision import certificates, credentials
 from holdfast.errors import HoldfastError
 
 
@@ -109,14 +109,10 @@ async def upgrade(package: Path | None = None, /, *, to: str = "", options: Opti
         _require_one_file(rollout)
         rollout.need_all()
         await rollout.prepare(upgrade=True)
-        for warning in nbd_clients.unnamed(parsed(rollout.text)):
-            report(warning, style="yellow")
         await rollout.change()
         rollout.driver.upgraded()
         await _extend_certificates(rollout)
         await rollout.finish(store=False)
-        for warning in nbd_clients.unguarded((await (await rollout.cluster()).status()).volumes):
-            report(warning, style="yellow")
     return 0
 
 

@@ -125,7 +125,7 @@ class _Printer:
         self._print(raw, envelope)
 
     def _wanted(self, envelope: Envelope) -> bool:
-        # Earlier versions tell the group by the subject alone.
+        # Stored events may name their group in the subject alone.
         return not self._group or self._group == (envelope.group or group_of(envelope, None))
 
     def _print(self, raw: bytes, envelope: Envelope) -> None:

@@ -61,8 +61,7 @@ def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
         table.add_row(one.name, one.kind, str(len(one.keys)), expires, _certificates(folder, one))
     console = Console(markup=False)
     console.print(table)
-    none = "no list yet: `holdfast upgrade` makes it, or the first change of keys"
-    console.print(f"revision {revision}" if listed else none)
+    console.print(f"revision {revision}")
     for place in listed.shut_out if listed else ():
         for gap in revocation.remaining_access(folder, place):
             console.print(gap, style="yellow")

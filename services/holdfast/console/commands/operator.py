@@ -76,8 +76,7 @@ async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER)
     ----------
     name
         A name from `holdfast operator list`. `shared` is the key that `holdfast init` created.
-        Removing it deletes its copies on the places, and unsigned requests are refused from then
-        on.
+        Removing it deletes its copies on the places.
     use
         The operator whose name the folder of `holdfast init` uses from now on, if it has signed as
         NAME so far. The default is the only other operator.
@@ -160,7 +159,5 @@ def _show(listed: Operators, console: Console) -> None:
         f"{name} is not fully retired: `holdfast operator remove {name}`"
         for name in dict.fromkeys(o.name for o in listed.operators if _state(o) == "retiring")
     ]
-    if listed.unsigned:
-        notes.append("unsigned requests count until `holdfast operator remove shared`")
     for note in notes:
         console.print(Text(note, "yellow"))

@@ -231,7 +231,7 @@ async def resize(
     async with connected(which) as bus:
         request = ResizeVolume(volume=volume, operator=getpass.getuser())
         answer = await ask_storage(bus, (await serving(bus, volume)).node, request)
-        if changed := not Code.NOTHING_TO_GROW.applies(answer.code, answer.text):
+        if changed := answer.code != Code.NOTHING_TO_GROW:
             report_answer(volume, answer)
         else:
             report(answer.text)

@@ -141,7 +141,7 @@ def socket_of(found: VolumeStatus) -> str:
         raise AttachError(
             f"{node} does not say where it serves it",
             place=f"volume {volume}",
-            cure=f"update storage_replication on {node}: it is older than this command",
+            cure="wait until `holdfast volume status` shows it as the primary, and try again",
         )
     try:
         return attaching.identity(Path(path))

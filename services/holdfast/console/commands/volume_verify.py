@@ -13,7 +13,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which, connected
 from holdfast.client.terminal import Console, report
 from holdfast.client.volumes import NotThere, serving
 from holdfast.console import volume_progress
-from holdfast.console.frame.endings import Refusal, exit_code
+from holdfast.console.frame.endings import exit_code
 from holdfast.console.frame.results import framed, with_reason
 from holdfast.console.volume_progress import STALLED_AFTER, carry_out
 from holdfast.events.audit import read
@@ -58,7 +58,6 @@ async def verify(
     async with connected(which) as bus:
         primary = await serving(bus, volume)
         others = _in_sync(primary)
-        # Earlier versions only take the name of one member.
         member = node or (others[0] if len(others) == 1 else primary.node)
         request = VerifyVolume(
             volume=volume, member=member, repair=repair, operator=getpass.getuser()
@@ -129,17 +128,12 @@ async def _run(
     timeout: float,
 ) -> int:
     console, volume = Console(soft_wrap=True), request.volume
-    repairs = isinstance(request, RepairVolume) or request.repair
-    if repairs and primary.pulse.driver == "replicated" and not primary.pulse.undoes_repairs:
-        raise Refusal(
-            f"{primary.node} serves it with an earlier version, whose repair "
-            "cannot be undone; finish the upgrade, then move or restart its group"
-        )
     begin = partial(carry_out, bus, primary.node, request)
     if not (wait or sys.stdout.isatty()):
         await begin()
         report("This has only begun. With --wait, the exit code tells the result.")
         return 0
+    repairs = isinstance(request, RepairVolume) or request.repair
     events = await volume_progress.compare(
         bus, volume, nodes, begin, repair=repairs, timeout=timeout
     )

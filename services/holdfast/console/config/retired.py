@@ -47,7 +47,7 @@ def _settled(retired: Operator, remembered: list[Revision]) -> Operator:
 
 
 async def _sign_anew(bus: Bus, where: Target, in_use: Revision) -> None:
-    """An earlier version knows no retired keys: it would take all that one signs, or nothing."""
+    """Apply the same text again, so that the configuration in use rests on an active key."""
     console = plain()
     console.print(f"{in_use.name} was signed with a retired key: signing the same text anew")
     new = New(name=in_use.name, text=in_use.text, cluster=in_use.cluster())

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.applied.signed import NotApplicable, authentic, pack, without_text
+from holdfast.applied.signed import NotApplicable, authentic, without_text
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
@@ -22,9 +22,8 @@ from holdfast.console.provision.credentials import seed_file
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
 from holdfast.events import MalformedEvent, decode_envelope
-from holdfast.events.audit.words import APPLY, configuration_of
 from holdfast.events.registry import EventData, decode_data
-from holdfast.events.system import ConfigurationApplied, OperatorRequest
+from holdfast.events.system import ConfigurationApplied
 from holdfast.history.feed import replay
 from holdfast.keys import operators, signed_list
 from holdfast.keys.confirmation import OPERATOR
@@ -33,7 +32,7 @@ from holdfast.structs import replace
 from holdfast.wire.configurations import Applied, Configuration
 
 MEMORY = "verified.json"
-NEWEST_WITHIN, REQUESTS_WITHIN = 5.0, 60.0
+NEWEST_WITHIN = 5.0
 """Seconds for reading the record. A cluster whose record is unavailable must remain usable."""
 CURE = (
     "compare `holdfast config show --unverified` with your own file, then apply the one that you "
@@ -79,7 +78,7 @@ def known_operators(secrets: Path) -> Operators:
         listed = operators.read(secrets)
     else:
         own = signed_list.public_key(seed_file(secrets, OPERATOR))
-        listed = Operators(operators=[Operator(name=SHARED, key=own)], unsigned=True)
+        listed = Operators(operators=[Operator(name=SHARED, key=own)])
     return learned if learned.serial > listed.serial else listed
 
 
@@ -113,7 +112,6 @@ class Verifier:
         self.operators = known_operators(where.secrets)
         self.newest = 0
         """The number of the last configuration known, once the one in use has been examined."""
-        self._requested: list[Configuration] | None = None
 
     async def examine(self, number: int = 0) -> Revision:
         """The configuration in use, or the one of that number, with `doubt` set or empty."""
@@ -148,11 +146,6 @@ class Verifier:
             self.operators = await current_operators(self._bus, self._secrets)
         if found.signed is not None:
             return replace(found, doubt=self._objection(found, found.signed))
-        for requested in await self._requests() if found.number else ():
-            if requested.digest == found.digest:
-                signed = replace(requested, packed=pack(found.text, found.name))
-                if not self._objection(found, signed):
-                    return replace(found, signed=signed, doubt="")
         doubt = "has no operator's signature, and differs from your own cluster file"
         return replace(found, doubt="" if self._is_own(found) else doubt)
 
@@ -189,17 +182,6 @@ class Verifier:
         recorded = await self._recorded("configuration_applied", NEWEST_WITHIN)
         found = [(e.number, e.digest) for e in recorded if isinstance(e, ConfigurationApplied)]
         return max([(memory.number, memory.digest), *found], key=lambda one: one[0])
-
-    async def _requests(self) -> list[Configuration]:
-        """A decider of an earlier version sends no signature, but it has recorded each."""
-        if self._requested is None:
-            found = [
-                configuration_of(one, self._where.cluster.cluster.name)
-                for one in await self._recorded("operator_request", REQUESTS_WITHIN)
-                if isinstance(one, OperatorRequest) and one.request == APPLY
-            ]
-            self._requested = list(filter(None, found))
-        return self._requested
 
     async def _recorded(self, name: str, within: float) -> list[EventData | None]:
         """The events of one type, as far as they can be read in time."""

@@ -23,8 +23,7 @@ def note_backup(folder: Path) -> None:
 
 
 def _revision(folder: Path) -> str:
-    listed = pins.Current(folder).get()
-    return f"{listed.revision if listed else 0}\n"
+    return f"{pins.Current(folder).get().revision}\n"
 
 
 def risks(secrets: Path) -> list[tuple[str, str]] | None:

@@ -104,7 +104,6 @@ class Rollout:
             raise HoldfastError(problem, place=place.name, cure=cure, command="holdfast rebuild")
         verifying = await self._verifying(also)
         acceptance.require_before_use(self.home.path, verifying)
-        key_rollout.list_certificates(self.home, verifying)
 
     async def try_new_certificates(self, *, also: str = "") -> None:
         """Refuses unless the same places accept what the authority would issue now."""

@@ -18,7 +18,7 @@ from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.home import OPERATOR_PLACES, Home, Settings
 from holdfast.console.deploy.machine import ETC, as_bytes, read_file
 from holdfast.console.disaster.survivors import Machines, Survivor, decoded
-from holdfast.console.provision import certificates, credentials, key_list, shutting_out
+from holdfast.console.provision import certificates, conversion, credentials, key_list, shutting_out
 from holdfast.console.provision.files import delete_folder, folder, write
 from holdfast.console.provision.operators import now
 from holdfast.console.provision.permissions import PEOPLE
@@ -73,6 +73,7 @@ def with_old_keys(out: Path, text: str, machines: Machines, source: Survivor) ->
         survivor.write_keys(out / name)
         if tls:
             write(out / name / "ca.pem", both, 0o644)
+    conversion.convert_folder(out)
     register = key_list.read_register(out)
     key_list.write_register(
         out, {user: key for user, key in register.items() if user not in PEOPLE}

@@ -28,7 +28,7 @@ from holdfast.errors import HoldfastError
 from holdfast.keys.confirmation import OPERATOR
 from holdfast.wire import Refused
 from holdfast.wire.configurations import ConfigurationReply, ConfigurationRequest
-from holdfast.wire.inspections import Inspection, PlaceInspection
+from holdfast.wire.inspections import Inspection
 
 T = TypeVar("T", bound=msgspec.Struct)
 DECIDER = "failover_decider"
@@ -96,13 +96,10 @@ class Asker:
     """A connection to the bus."""
 
     bus: Bus
-    is_operator: bool
 
     async def ask(self, request: Inspection, reply: type[T], timeout: float) -> T | Refused | None:
         """None: no answer within `timeout` seconds."""
-        # A leader of an earlier version answers the operator, but only on the other subject.
-        usual = self.is_operator and not isinstance(request, PlaceInspection)
-        subject = subjects.admin("decider" if usual else "inspect")
+        subject = subjects.admin("inspect")
         try:
             found: T | Refused = await self.bus.request(
                 subject, request, reply | Refused, timeout=timeout
@@ -147,6 +144,6 @@ async def connected(access: Access) -> AsyncIterator[Asker | HoldfastError]:
         yield error
         return
     try:
-        yield Asker(bus, access.user == OPERATOR)
+        yield Asker(bus)
     finally:
         await bus.close()

@@ -164,8 +164,6 @@ class Report:
         if place in self._access.states:
             own = tomlkit.dumps(_without_none(msgspec.to_builtins(self._cluster))).encode()
             return await make_excerpt(self._access.states[place], self._access.secrets, own, size)
-        if silent is not None and silent.older:
-            raise HoldfastError("its version is too old", place=place, cure="upgrade it")
         raise _silent(place)
 
 

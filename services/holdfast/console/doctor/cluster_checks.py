@@ -29,13 +29,13 @@ def places(evidence: Evidence) -> Iterator[Verdict]:
             cure = f"`holdfast keys admit {name}` when it is repaired; or remove or replace it"
             yield Verdict("fail", "it is shut out", cure, name)
         elif (
-            not one.older
+            not one.skipped
             and evidence.cluster
             and (light := LightWitness.of(evidence.cluster, name))
         ):
             yield Verdict("fail", one.problem, light.advice, name)
         else:
-            yield Verdict("skip" if one.older else "fail", one.problem, one.cure, name)
+            yield Verdict("skip" if one.skipped else "fail", one.problem, one.cure, name)
     for name in evidence.examined:
         if name not in evidence.unexamined:
             yield Verdict("pass", "examined", place=name)

@@ -2,19 +2,16 @@
 
 import asyncio
 import contextlib
-import itertools
 from collections.abc import Awaitable, Callable
 
 from holdfast.bus import subjects
-from holdfast.bus.bus import BusError
 from holdfast.checks import ports as search
 from holdfast.client.leader import LEADER_WITHIN, read_status, wall_time_of
-from holdfast.client.presence import heard
 from holdfast.config import ClusterFile, examination, ports
 from holdfast.console.config.validation import judge
 from holdfast.console.deploy import custody
 from holdfast.console.doctor.access import ASK_WITHIN, Access, Asker
-from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Running, Unexamined
+from holdfast.console.doctor.evidence import Evidence, Examined, Running, Unexamined
 from holdfast.errors import HoldfastError
 from holdfast.events import decode_data, decode_envelope
 from holdfast.events.hands import GroupStarted
@@ -24,8 +21,6 @@ from holdfast.keys import clocks, pins
 from holdfast.local import gatherer
 from holdfast.wire import (
     Refused,
-    SnapshotReply,
-    SnapshotRequest,
     StatusReply,
     StatusRequest,
     Tried,
@@ -39,15 +34,9 @@ FACTS_WITHIN, TRY_WITHIN, TRY_ALL_WITHIN, RECORD_WITHIN = 30.0, 20.0, 60.0, 20.0
 TRIED_AT_ONCE = 4
 LOOK_THERE = "run `holdfast doctor` on that place, and see the log of its failover_decider"
 SILENT = Unexamined("it does not answer", f"is it on? If so, {LOOK_THERE}")
-OLDER = Unexamined(
-    "it is alive, but its version, or the configuration of its bus, is too old to be examined",
-    UPGRADE,
-    older=True,
-)
 NO_LEADER = Unexamined(
     "no leading decider answers, so nothing would fail over",
-    "start most of the voters, and let them reach each other. A leader of an earlier version "
-    "answers only the operator's key",
+    "start most of the voters, and let them reach each other",
 )
 
 
@@ -67,9 +56,6 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         closed = await search.find(search.OverBus(asker.bus), ports.needs(cluster), answering)
         running = await _running(asker, cluster) if in_use else None
         leaderless = None if running else NO_LEADER
-        silent = [place for place, one in found.items() if one is SILENT]
-        alive = await asyncio.gather(*(_is_alive(asker, cluster, running, one) for one in silent))
-        found |= dict.fromkeys(itertools.compress(silent, alive), OLDER)
     unexamined = {name: one for name, one in found.items() if isinstance(one, Unexamined)}
     if access.place in cluster.places() and not isinstance(found.get(access.place), Examined):
         with contextlib.suppress(HoldfastError):
@@ -111,21 +97,6 @@ async def _examine_here(access: Access, cluster: ClusterFile) -> Examined:
         return Examined(facts=facts, clock=clocks.OWN)
 
 
-async def _is_alive(
-    asker: Asker, cluster: ClusterFile, running: Running | None, place: str
-) -> bool:
-    """Whether the decider of the place answers other requests."""
-    if asker.is_operator:
-        request, subject = SnapshotRequest(place=place), subjects.admin("decider")
-        with contextlib.suppress(BusError):  # every version knows this request
-            await asker.bus.request(subject, request, SnapshotReply | Refused, timeout=ASK_WITHIN)
-            return True
-        return False
-    if running is None or place in running.status.silent_voters:
-        return False
-    return place in cluster.cluster.all_voters() and heard(running.status, cluster, place)
-
-
 async def _running(asker: Asker, cluster: ClusterFile) -> Running | None:
     tried, ran_on, (_, complaints) = await asyncio.gather(
         _try_groups(asker, cluster),
@@ -135,7 +106,7 @@ async def _running(asker: Asker, cluster: ClusterFile) -> Running | None:
     status = await asker.insist(StatusRequest(), StatusReply, LEADER_WITHIN)
     if status is None:
         return None
-    with contextlib.suppress(HoldfastError):  # a place that has just died is not one that is older
+    with contextlib.suppress(HoldfastError):  # the newest status, if one can be had
         status = await read_status(asker.bus)
     return Running(status=status, tried=tried, ran_on=ran_on, channels=complaints)
 

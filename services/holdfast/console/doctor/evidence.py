@@ -15,8 +15,6 @@ from holdfast.wire import StatusReply, Tried
 from holdfast.wire.inspections import DeviceProblem
 
 Result = Literal["pass", "warn", "fail", "skip"]
-UPGRADE = "run `holdfast upgrade`, or examine it over ssh with --host"
-"""The cure for a place whose version does not give a fact."""
 
 
 class Verdict(msgspec.Struct, frozen=True):
@@ -41,11 +39,11 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Unexamined(msgspec.Struct, frozen=True):
-    """A place that has not. `older`: it is alive, but does not know the request."""
+    """A place that has not. `skipped`: it was not asked, which is no fault."""
 
     problem: str
     cure: str
-    older: bool = False
+    skipped: bool = False
     answers: bool = False
     """Its decider takes the doctor's requests, but could not gather."""
 

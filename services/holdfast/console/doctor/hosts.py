@@ -32,7 +32,7 @@ from holdfast.local.step_runner import Runner
 ALL, MOST_HOSTS = "all", 30
 LOGIN_WITHIN = 45.0
 _LIGHT = Unexamined(
-    "a light witness is not reached over ssh", "run the doctor without --host", older=True
+    "a light witness is not reached over ssh", "run the doctor without --host", skipped=True
 )
 _HOST = re.compile(r"(?:(\w[\w.@-]*)@)?([\w:][\w.:%-]*)")
 

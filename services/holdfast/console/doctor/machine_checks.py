@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from holdfast.config import ClusterFile
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.console.deploy.machine import STATE, STORE
-from holdfast.console.doctor.evidence import UPGRADE, Evidence, Examined, Verdict
+from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.volume.section import VolumeResource
 from holdfast.local import reboot
@@ -165,9 +165,7 @@ def lvm(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
     if not (paths := [copy.path for copy in copies if _SCANNED_BY_LVM.fullmatch(copy.path)]):
         return
     if (system := found.facts.system) is None or (settings := system.lvm_devices_section) is None:
-        yield (
-            Verdict("skip", "its version does not tell LVM's filter", UPGRADE) if system else _LATE
-        )
+        yield _LATE
         return
     if not settings or "use_devicesfile=1" in settings:
         return

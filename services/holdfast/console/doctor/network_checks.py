@@ -41,7 +41,7 @@ def ports(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
         for closed in evidence.closed
         if closed.place == place
     ]
-    # Without the bus, or with an earlier version, only its ports are tried, by plain connections.
+    # Without the bus, only its ports are tried, by plain connections.
     told = {(need.source, need.place, need.port) for each in evidence.closed for need in each.needs}
     for one in found.facts.reached:
         of_bus = one.purpose in ("clients", "routes")
@@ -105,7 +105,6 @@ def versions(evidence: Evidence) -> Iterator[Verdict]:
     cluster = evidence.cluster
     hosts = {name: one for name, one in known.items() if cluster is None or name in cluster.nodes}
     own = {name: one.holdfast for name, one in known.items() if one.holdfast}
-    own |= {name: "an older one" for name, one in evidence.unexamined.items() if one.older}
     alike = "update the hosts alike, so that a group finds the same on each"
     problems = [
         *_differs("Holdfast", own, "finish the upgrade: `holdfast upgrade`"),

@@ -41,7 +41,7 @@ from holdfast.console.sandbox.host import configure_bus
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.console.sandbox.supervision import BUS
 from holdfast.errors import HoldfastError
-from holdfast.keys import route_tokens
+from holdfast.keys import outdated, route_tokens
 from holdfast.keys.pins import SYSTEM_TOKEN
 from holdfast.wire.inspections import ClockReply, ClockRequest
 
@@ -114,6 +114,7 @@ def find(which: Which) -> KeyFolder:
 def opened(which: Which) -> Iterator[KeyFolder]:
     """That folder, for this command alone. Raises HoldfastError."""
     folder = find(which)
+    outdated.refuse(folder.path)
     with exclusive(folder.path):
         yield folder
 

@@ -78,7 +78,7 @@ def remove(folder: KeyFolder, name: str, heir: str) -> str:
         if folder.tls:
             pin = pin_of((folder.path / OPERATOR / "client.pem").read_bytes())
             key_list.set_pins(folder.path, OPERATOR, "client", [pin])
-    listing.save(folder.path, replace(listed, unsigned=listed.unsigned and name != SHARED))
+    listing.save(folder.path, listed)
     delete_folder(folder.path / personal_user(name))
     key_list.withdraw(folder.path, keys)
     return heir

@@ -16,7 +16,7 @@ from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.frame.endings import Unchanged
 from holdfast.console.keys import consequences
 from holdfast.console.keys.distribution import KeyFolder, distribute, try_new_certificates
-from holdfast.console.provision import key_list, nbd_clients, shutting_out
+from holdfast.console.provision import key_list, shutting_out
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
@@ -38,7 +38,6 @@ async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
     if folder.setup == "deployed":
         Home(folder.path).take_operator_key(place, exposed=True)
     shutting_out.shut_out(folder.path, place)
-    unknown = key_list.trust_folders(folder.path, folder.places()) if folder.tls else []
     outcome = await distribute(folder)
     if outcome.done:
         report(f"{', '.join(outcome.done)}: the keys of {place} are refused")
@@ -46,12 +45,6 @@ async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
         report(sentence)
     tell_known_secrets(cluster, place)
     gaps = remaining_access(folder, place)
-    gaps += nbd_clients.unguarded(status.volumes if status else [])
-    for name in unknown:
-        gaps.append(
-            f"Routes are not limited to listed places, since the certificates of {name} are not "
-            f"known. Copy its server.pem and client.pem to {folder.path / name}, and repeat this."
-        )
     for gap in gaps:
         report(gap, style="yellow")
     return max(outcome.report(), bool(gaps))

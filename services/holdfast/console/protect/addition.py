@@ -76,8 +76,8 @@ async def propose(
         )
     proposal = Proposal(service=found.service, needs=[data.filesystem, section])
     for node, answer in (await ask(change.bus, proposal, nodes)).items():
-        if answer.details is None or not answer.details.observes:
-            problems.append(f"{node}: {answer.unable or preflight.TOO_OLD}")
+        if answer.details is None:
+            problems.append(f"{node}: {answer.unable}")
         else:
             problems += [f"{node}: {why}" for why in answer.details.lacks]
     group = cluster.groups[change.group]

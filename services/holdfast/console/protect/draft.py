@@ -3,7 +3,6 @@
 The operator's file keeps its comments and order.
 """
 
-import dataclasses
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -112,19 +111,6 @@ class Found:
     def members(self) -> list["Found"]:
         """All of its units, in the order of their start."""
         return sorted([*self.companions, self], key=lambda one: one.title.endswith(".timer"))
-
-    def without_stop_holds(self) -> "Found":
-        """Return the service without the key `stop_holds`, which versions before 1.1.0 refuse."""
-        companions = [unit.without_stop_holds() for unit in self.companions]
-        service = without_stop_holds(self.service)
-        return dataclasses.replace(self, service=service, companions=companions)
-
-
-def without_stop_holds(service: Service) -> Service:
-    """Return a section without the key `stop_holds`."""
-    if isinstance(service, SystemdResource):
-        return replace(service, stop_holds=msgspec.UNSET)
-    return service
 
 
 class Owners(NamedTuple):

@@ -1,6 +1,5 @@
 """Tries the ports that a new group needs, before anything is changed."""
 
-import asyncio
 from dataclasses import replace
 
 from holdfast import structs
@@ -15,18 +14,12 @@ from holdfast.wire.surveys import MOST
 ACCEPT = "give --any-firewall"
 
 
-async def with_client_ports(bus: Bus, base: bytes, draft: Draft, *, accepted: bool) -> Draft:
+def with_client_ports(base: bytes, draft: Draft, *, accepted: bool) -> Draft:
     """The draft with the key `client_ports`, if its checks do not imply the right ports."""
     cluster, public = appended(base, draft.section()).cluster, _public_ports(draft)
     if not accepted and {*public} <= ports.client_ports(cluster.groups[draft.group]).keys():
         return draft
-    known = await all_current(bus, cluster)
-    return replace(draft, client_ports=[] if accepted else public) if known else draft
-
-
-async def all_current(bus: Bus, cluster: ClusterFile) -> bool:
-    """Return whether every place can read the keys of 1.1.0, in which the trial of ports began."""
-    return all(await asyncio.gather(*map(search.OverBus(bus).takes_part, cluster.places())))
+    return replace(draft, client_ports=[] if accepted else public)
 
 
 async def closed_ports(

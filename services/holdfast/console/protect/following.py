@@ -85,7 +85,7 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     chosen, advice = await _checks(found)
     draft, answers = await _drafted(run, found, options, chosen)
     accepted = options.any_firewall
-    draft = await firewalls.with_client_ports(run.bus, run.now.text, draft, accepted=accepted)
+    draft = firewalls.with_client_ports(run.now.text, draft, accepted=accepted)
     closed, doubts = await firewalls.closed_ports(run.bus, run.now.text, draft, accepted=accepted)
     extended = appended(run.now.text, draft.section())
     new = extended.cluster

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from holdfast.config import ClusterFile, moving
-from holdfast.console.protect import accounting, disk_search, firewalls, port_check, preflight
+from holdfast.console.protect import accounting, disk_search, port_check, preflight
 from holdfast.console.protect.changing import GroupChange
 from holdfast.console.protect.draft import Draft, Found, with_members
 from holdfast.console.protect.processes import below
@@ -38,8 +38,6 @@ async def propose(
     new = [u for u in found.companions if preflight.group_with(cluster, u.service) != change.group]
     if not new:
         return Joining()
-    if not await firewalls.all_current(change.bus, cluster):
-        new = [unit.without_stop_holds() for unit in new]
     units, data, problems, warnings = [], list[str](), list[str](), list[str]()
     nodes = cluster.groups[change.group].nodes
     for unit in new:

@@ -22,7 +22,6 @@ from holdfast.wire.surveys import Details, Surveyed
 
 Answers = Mapping[str, Surveyed]
 MOST_NAMED = 8
-TOO_OLD = "its version is too old for these options: run `holdfast upgrade` first"
 
 
 def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
@@ -78,8 +77,6 @@ def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
         answer, other = answers[node], node != draft.nodes[0]
         if answer.unable:
             yield f"{node}: {answer.unable}"
-        elif (draft.data or isinstance(draft.local_data, list)) and _places(answer) is None:
-            yield f"{node}: {TOO_OLD}"
         yield from (f"{node}: {why}" for why in (answer.details.lacks if answer.details else []))
         # A timer does no work by itself, and is stopped when the node joins the group.
         if other and answer.running and not draft.found.title.endswith(".timer"):

@@ -47,7 +47,7 @@ from holdfast.console.protect.surveying import ask, proposal_of, survey
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
-from holdfast.kinds.section import Check, HandshakeCheck
+from holdfast.kinds.section import Check
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local.mounts import is_shared_storage, within
 from holdfast.wire.surveys import MOST, Proposal
@@ -113,23 +113,13 @@ async def propose(
         reasons = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
         cure = "fix that, and run this on one of the group's nodes"
         raise HoldfastError("; ".join(reasons), place=found.title, cure=cure)
-    if not all(one.details and one.details.observes for one in answers.values()):
-        checks = {
-            title: [one for one in chosen if not isinstance(one, HandshakeCheck)]
-            for title, chosen in checks.items()
-        }
-    if not begun and not await firewalls.all_current(bus, cluster):
-        found = found.without_stop_holds()
     draft = Draft(
         group=group,
         nodes=list(dict.fromkeys([home, *nodes])),
         found=found,
         address=options.address,
         checks=checks,
-        # An earlier version would refuse the key, and does not report local data.
-        local_data=(options.local_data and all(one.details for one in answers.values()))
-        or options.leave
-        or False,
+        local_data=options.local_data or options.leave or False,
     )
     base = without(now.text, group) if begun else now.text
     proposed = Proposed(draft=draft, base=base, answers=answers, problems=[])
@@ -159,7 +149,7 @@ async def propose(
 
 async def _with_ports(bus: Bus, proposed: Proposed, *, accepted: bool) -> Proposed:
     """The proposal with its clients' ports, and with what the firewalls have against it."""
-    draft = await firewalls.with_client_ports(bus, proposed.base, proposed.draft, accepted=accepted)
+    draft = firewalls.with_client_ports(proposed.base, proposed.draft, accepted=accepted)
     problems, warnings = await firewalls.closed_ports(bus, proposed.base, draft, accepted=accepted)
     problems += [] if accepted else await reachability.refusals(draft)
     return replace(

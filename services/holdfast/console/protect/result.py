@@ -173,7 +173,7 @@ async def _rehearse(change: GroupChange, node: str) -> rehearsing.Rehearsed:
 
 
 async def _schedule(takeover: Takeover) -> bool:
-    """`send` refuses the key while a place is of an earlier version, or may be."""
+    """Add `rehearse_every` to the group, and return whether that was applied."""
     try:
         now = await takeover.in_use()
         new = with_keys(now.text, takeover.group, {"rehearse_every": EVERY})

@@ -4,9 +4,8 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import Unreachable
 from holdfast.console.protect import preflight
-from holdfast.console.protect.draft import Found, local_checks, without_stop_holds
+from holdfast.console.protect.draft import Found, local_checks
 from holdfast.kinds.address.section import AddressResource
-from holdfast.structs import replace
 from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 50.0
@@ -31,11 +30,9 @@ def proposal_of(found: Found, address: AddressResource | None) -> Proposal:
 
 async def ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answers:
     """What each node says of a proposal. Raises Unreachable."""
-    # A node of an earlier version would refuse the key, and no answer depends on it.
-    proposal = replace(proposal, service=without_stop_holds(proposal.service))
     subject, request = subjects.admin("decider"), SurveyRequest(proposal=proposal, nodes=nodes)
     try:
         return (await bus.request(subject, request, SurveyReply, timeout=SURVEY_WITHIN)).nodes
     except BusError as error:
-        cure = "check `holdfast status` for a leader of this version"
+        cure = "check `holdfast status` for a leader"
         raise Unreachable(error.problem, place=error.place, cure=cure) from error

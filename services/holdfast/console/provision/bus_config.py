@@ -189,7 +189,7 @@ def _keys(
     admitted, revoked = ["", *_admitted(cluster, pins)], pins.revoked if pins else []
     wanted = [user for user in users(cluster) if user.partition("@")[2] in admitted]
     for user in wanted:
-        # Keys of an earlier version lack the page's, and the bus must start without it.
+        # A stored key folder may lack the page's keys, and the bus must start without them.
         if user not in public_keys and not user.startswith("web@"):
             cure = "run `holdfast init` for this cluster file"
             raise HoldfastError("has no key", place=f"bus user {user}", cure=cure)
@@ -232,22 +232,15 @@ def _admitted(cluster: ClusterFile, pins: Pins | None) -> list[str]:
 
 
 def _route_pins(cluster: ClusterFile, pins: Pins | None) -> list[str]:
-    """Empty, so that every certificate counts, while that of some place is not known."""
-    places = _admitted(cluster, pins)
-    if pins is None or any(one in pins.unlisted or one not in pins.server for one in places):
-        return []
-    return [pin for one in places for pin in pins.server[one]]
+    listed = pins.server if pins else {}
+    return [pin for one in _admitted(cluster, pins) for pin in listed.get(one, ())]
 
 
 def _client_pins(cluster: ClusterFile, pins: Pins | None) -> list[str]:
-    """Likewise. A client also needs an nkey, so a revoked place stays out without them."""
-    if pins is None:
-        return []
-    personal = [one for one in pins.client if one.startswith(f"{OPERATOR}@")]
+    listed = pins.client if pins else {}
+    personal = [one for one in listed if one.startswith(f"{OPERATOR}@")]
     holders = [*_admitted(cluster, pins), *PEOPLE, *personal]
-    if any(one in pins.unlisted or one not in pins.client for one in holders):
-        return []
-    return [pin for one in holders for pin in pins.client[one]]
+    return [pin for one in holders for pin in listed.get(one, ())]
 
 
 def _tls(tls: TlsFiles | None, indent: str, pinned: list[str]) -> list[str]:

@@ -22,7 +22,7 @@ from holdfast.errors import HoldfastError
 CA_DAYS = LEAF_DAYS = 36_500
 """A date is no reason to stop a cluster. Keys are revoked by the list of keys, not by expiry."""
 FORMER_DAYS = 825
-"""The term that earlier versions gave. Each renewal makes the authority last at least that long."""
+"""The term of some stored certificates. Each renewal makes the authority last at least so long."""
 SHORTEST_DAYS = 90
 """People are warned 60 days before the end."""
 TERM = "certificate_days"
@@ -67,7 +67,7 @@ def _checked_days(days: int, place: str) -> int:
 
 
 def needless_end(out: Path) -> datetime | None:
-    """Return when the first certificate of an earlier version ends, unless a term was chosen."""
+    """Return when the first certificate of FORMER_DAYS ends, unless a term was chosen."""
     if (out / TERM).exists():
         return None
     files = out.glob("*/server.pem")
@@ -165,7 +165,7 @@ def renew(
     Keys and names stay, so old and new ones work side by side. The authority's own certificate is
     renewed with its old key when it would end before those that it signs, or was made by a clock
     that was ahead. A folder that was moved to its place is made again, with new keys.
-    `everything`: all holders are renewed, so an authority of an earlier version is extended too.
+    `everything`: all holders are renewed, so an authority with a short term is extended too.
     """
     _known(places, names)
     refuse_during_rotation(out)

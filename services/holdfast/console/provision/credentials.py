@@ -19,7 +19,7 @@ from holdfast.console.provision.operators import new_seed, reconcile
 from holdfast.console.provision.permissions import PEOPLE, users
 from holdfast.console.provision.unfinished import rotating
 from holdfast.errors import HoldfastError
-from holdfast.keys import operators, pins, route_tokens, signed_list
+from holdfast.keys import operators, outdated, pins, route_tokens, signed_list
 from holdfast.keys.operators import OPERATOR
 from holdfast.parsing import text
 
@@ -52,8 +52,8 @@ def initialise(
     folder cannot be written or holds something that is not ours.
     """
     folder(out)
-    fresh = not key_list.read_register(out)
-    if needs_tls(cluster) and not (tls or has_tls(out)):
+    fresh, had_tls = not key_list.read_register(out), has_tls(out)
+    if needs_tls(cluster) and not (tls or had_tls):
         if not fresh:
             raise TlsMissing(out)
         tls = True
@@ -69,7 +69,7 @@ def initialise(
     for path in (out / place / ROUTE_TOKEN for place in places if (out / place).is_dir()):
         if not (path.exists() and rotating(out)):
             write(path, token)
-    if fresh and seed_file(out, OPERATOR) in made:
+    if not had_tls or (fresh and seed_file(out, OPERATOR) in made):
         key_list.begin(out)
     key_list.record(out)
     if (out / READER).is_dir():
@@ -134,6 +134,7 @@ def server_tls(place_secrets: Path) -> TlsFiles | None:
 def bus_files(cluster: ClusterFile, place: str, place_secrets: Path, store: str) -> dict[str, str]:
     """The configuration of a place's nats-server, by name of the file. Raises HoldfastError."""
     keys = read_register(place_secrets)
+    outdated.refuse(place_secrets)
     listed_operators = operators.read(place_secrets)
     keys |= listed_operators.bus_users()
     keys |= {f"{user}+{key}": key for user, key in listed_operators.bus_keys()}

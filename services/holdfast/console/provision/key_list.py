@@ -61,10 +61,9 @@ def shut_out(folder: Path) -> list[str]:
     return listed.shut_out if listed else []
 
 
-def begin(folder: Path, *, unlisted: Iterable[str] = ()) -> None:
-    """Give the folder a list, unless it has one. See `Pins.unlisted`."""
-    if pins.read(folder) is None:
-        record(folder, Pins(unlisted=sorted(unlisted)))
+def begin(folder: Path) -> None:
+    """List the certificates of a folder that is new, or had none: no others can be in use."""
+    record(folder, replace(stored(folder), unlisted=[]))
 
 
 def record(folder: Path, listed: Pins | None = None) -> None:
@@ -91,31 +90,13 @@ def record(folder: Path, listed: Pins | None = None) -> None:
 def set_pins(folder: Path, holder: str, kind: str, wanted: Iterable[str]) -> None:
     """Let exactly these pins count as a holder's `server` or `client` certificate.
 
-    Those that counted before are revoked for good. Once one was, the holder is listed.
+    Those that counted before are revoked for good.
     """
     listed = stored(folder)
     own, wanted = getattr(listed, kind), list(dict.fromkeys(wanted))
     dropped = set(own.get(holder, [])) - set(wanted)
-    unlisted = [one for one in listed.unlisted if one != holder or not dropped]
-    listed = replace(listed, unlisted=unlisted, **{kind: own | {holder: wanted}})
+    listed = replace(listed, **{kind: own | {holder: wanted}})
     record(folder, without(listed, dropped))
-
-
-def add_found(folder: Path, found: Mapping[str, Mapping[str, str]]) -> None:
-    """List the certificates that places really use: `found` has their text, by place and kind."""
-    listed = stored(folder)
-    for place, certificates in found.items():
-        for kind, certificate in certificates.items():
-            listed = _with(listed, place, kind, _pin(certificate.encode(), f"{place}: {kind}.pem"))
-    record(folder, replace(listed, unlisted=[one for one in listed.unlisted if one not in found]))
-
-
-def trust_folders(folder: Path, places: Iterable[str]) -> list[str]:
-    """List these places with the certificates in their folders. Returns those that have none."""
-    unlisted = [one for one in places if one in stored(folder).unlisted]
-    here = [one for one in unlisted if all((folder / one / f"{k}.pem").exists() for k in KINDS)]
-    add_found(folder, {one: {} for one in here})
-    return [one for one in unlisted if one not in here]
 
 
 def withdraw(folder: Path, keys: Collection[str]) -> None:
@@ -129,11 +110,8 @@ def change(folder: Path, edit: Callable[[Pins], Pins]) -> None:
 
 
 def stored(folder: Path) -> Pins:
-    """The folder's list. One that is begun now does not know which certificates are in use."""
-    begin(folder, unlisted=[*places_in(folder), *PEOPLE])
-    listed = pins.read(folder)
-    assert listed is not None
-    return listed
+    """Return the folder's list, or an empty one."""
+    return pins.read(folder) or Pins()
 
 
 def _with_certificates(folder: Path, listed: Pins, places: list[str], people: set[str]) -> Pins:

@@ -4,20 +4,14 @@ Each function that changes the folder raises HoldfastError, and can be repeated.
 """
 
 import re
-from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from msgspec import UNSET
-
-from holdfast.config.model import ClusterFile
-from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import NBD_CLIENT
 from holdfast.console.provision import certificates, key_list
 from holdfast.console.provision.files import delete_folder
 from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
-from holdfast.wire.volumes import VolumeStatus
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,31}")
 
@@ -63,28 +57,3 @@ def remove(keys: Path, client: str) -> bool:
         key_list.set_pins(keys, client, "client", [])
     delete_folder(keys / client)
     return known
-
-
-def unnamed(cluster: ClusterFile) -> Iterator[str]:
-    """A warning for each volume that earlier versions served to any certificate. Pure."""
-    for name, volume in replicated(cluster).items():
-        if volume.nbd_clients is UNSET and any(one.nbd_port for one in volume.members.values()):
-            yield (
-                f"the volume {name} has no `nbd_clients`: once its group has moved after the "
-                "upgrade, only its members may open it over TCP. Name the other clients before "
-                "that, or set `nbd_clients = []`: see `Clients on other machines` in "
-                "`holdfast manual volumes`"
-            )
-
-
-def unguarded(copies: Collection[VolumeStatus]) -> Iterator[str]:
-    """A warning for each data path of an earlier version that is not replaced by itself. Pure."""
-    served = {one.pulse.volume for one in copies if one.heard and one.pulse.role == "primary"}
-    for one in copies:
-        follows = one.pulse.role != "primary" and one.pulse.volume in served
-        if one.heard and one.pulse.earlier_tls and not follows:
-            yield (
-                f"the data path of the volume {one.pulse.volume} on {one.node} is of an earlier "
-                "version, and accepts revoked certificates until its group moves: "
-                "`holdfast switchover GROUP`"
-            )

@@ -1,8 +1,4 @@
-"""Changes the list of operators in the folder of `holdfast init`. No place is contacted here.
-
-The register keeps a line `operator-NAME` for each key whose configurations may be in use, because
-earlier versions know no other list, and a place may go back to one of them.
-"""
+"""Changes the list of operators in the folder of `holdfast init`. No place is contacted here."""
 
 import secrets
 from datetime import UTC, datetime
@@ -40,7 +36,7 @@ def now() -> str:
 def reconcile(out: Path, *, fresh: bool = False) -> None:
     """Make the list from the register, or follow a key that was replaced there.
 
-    `fresh`: the cluster is new, so no console of an earlier version sends unsigned requests.
+    `fresh`: the cluster is new, so the list is missing for that reason alone.
     Raises HoldfastError.
     """
     listed = operators.read(out)
@@ -96,7 +92,7 @@ def save(out: Path, listed: Operators) -> None:
         listed = replace(listed, signature=signature)
     content = msgspec.json.format(msgspec.json.encode(listed), indent=2)
     register = msgspec.json.encode(
-        _with_lines(operators.read_register(out), listed), order="sorted"
+        _with_operator(operators.read_register(out), listed), order="sorted"
     )
     places = [path.parent for path in out.glob(f"*/{REGISTER}")]
     people = [folder_of(out, user) for user in listed.bus_users() if user != OPERATOR]
@@ -115,13 +111,9 @@ def _endorsed(out: Path, one: Operator, signer: str) -> Operator:
     return replace(one, endorsement=signature) if key == one.key else one
 
 
-def _with_lines(register: dict[str, str], listed: Operators) -> dict[str, str]:
-    prefix = f"{OPERATOR}-"
-    lines = {name: key for name, key in register.items() if not name.startswith(prefix)}
+def _with_operator(register: dict[str, str], listed: Operators) -> dict[str, str]:
+    """Return the register with an active key of this folder, and without other operators' keys."""
+    lines = {name: key for name, key in register.items() if not name.startswith(f"{OPERATOR}-")}
     if not listed.active(lines.get(OPERATOR, "")) and OPERATOR in listed.bus_users():
         lines[OPERATOR] = listed.bus_users()[OPERATOR]
-    for one in reversed(listed.operators):
-        if one.configurations is None and one.key != lines.get(OPERATOR):
-            name = prefix + one.name.removeprefix(prefix)
-            lines[f"{name}-{one.key[:12]}" if name in lines else name] = one.key
     return lines

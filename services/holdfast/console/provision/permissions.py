@@ -246,6 +246,8 @@ def _reader(_: str) -> Grant:
 
 
 def _write(records: str) -> list[str]:
+    # For 1.1.0: it tries the plain subject of a bucket first, and a denial there looks like
+    # silence. Only the last values need both subjects otherwise.
     return [records, reserved.subject(records)]
 
 

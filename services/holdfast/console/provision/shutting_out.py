@@ -34,13 +34,12 @@ def shut_out(folder: Path, place: str) -> None:
 
     def closed(listed: Pins) -> Pins:
         listed = key_list.without(listed, {*own.values(), *listed.of(place)})
-        unlisted = [one for one in listed.unlisted if one != place]
-        return replace(listed, shut_out=sorted([*listed.shut_out, place]), unlisted=unlisted)
+        return replace(listed, shut_out=sorted([*listed.shut_out, place]))
 
     if place not in key_list.shut_out(folder):
         write(folder / SYSTEM_TOKEN, secrets.token_hex(32))
         key_list.change(folder, closed)
-    # Earlier versions know no list, and demand a key for each user: they get one that nobody has.
+    # Its users get keys that nobody has. They stay in the register, which so names every place.
     revoked = key_list.stored(folder).revoked
     unusable = {user: _key_without_seed() for user, key in own.items() if key in revoked}
     kept = {user: key for user, key in register.items() if user not in own or "+" not in user}

@@ -75,25 +75,10 @@ def restorable(cluster: ClusterFile, name: str) -> tuple[str, list[str]]:
     return group, [node for node in cluster.nodes if all(node in one.members for one in volumes)]
 
 
-def require_versions(cluster: ClusterFile, status: StatusReply, group: str) -> None:
-    """Raises HoldfastError if a storage service would drop the mark. A leading decider of an
-    earlier version passes on no `keeps_mark` at all."""
-    volumes = replicated(cluster).keys() & volumes_of(cluster, group)
-    heard = (one for one in status.volumes if one.heard and one.pulse.volume in volumes)
-    if earlier := sorted({one.node for one in heard if not one.pulse.keeps_mark}):
-        raise HoldfastError(
-            f"its storage service, or the leading decider on {status.leader}, is of a version "
-            "that would ignore an unfinished restore",
-            place=", ".join(earlier),
-            cure="upgrade every place to 0.6.0 or later",
-        )
-
-
 def make(
     cluster: ClusterFile, status: StatusReply, group: str, node: str, manifest: Manifest
 ) -> Plan:
     """Raises HoldfastError."""
-    require_versions(cluster, status, group)
     names = [name for name in volumes_of(cluster, group) if name in replicated(cluster)]
     found = [one for one in status.volumes if one.pulse.volume in names]
     copies = {one.pulse.volume: one.pulse for one in found if one.node == node and one.heard}

@@ -56,7 +56,6 @@ class Steps:
         if on is not None and on not in nodes:
             cure = f"choose one of {', '.join(nodes)}"
             raise HoldfastError(f"{on} has no copy of {group}", place="--on", cure=cure)
-        plans.require_versions(self._cluster, status, group)
         self._survey = await snapshots.survey(self._bus, self._cluster, group)
         node, manifest = await self._find(group, [on] if on else nodes)
         plan = plans.make(self._cluster, status, group, node, manifest)

@@ -16,7 +16,7 @@ from holdfast.config.load import load, size_problems
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
 from holdfast.console.config.validation import refuse_claims
-from holdfast.console.provision import credentials, key_list
+from holdfast.console.provision import conversion, credentials, key_list
 from holdfast.console.provision.encryption import needs_tls
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox import local_place, preflight, web_pages
@@ -98,6 +98,7 @@ class LocalCluster:
             await self._refuse_second()
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
+            conversion.convert_folder(self.secrets)  # all its places start together
             credentials.initialise(self.cluster, self.secrets, tls=needs_tls(self.cluster))
             copies.note_seen(self.secrets, self.config.read_bytes())
             self.web_urls = web_pages.prepare(self.cluster, self.run_dir, wanted=self._web)
@@ -160,7 +161,7 @@ class LocalCluster:
         try:
             watched = local_place.Session(local.launcher)
         except (OSError, OverflowError, ValueError):
-            return  # it is gone, or an older version started this
+            return  # it is gone
         try:
             if proctable.start_ticks(local.launcher) != local.launcher_ticks:
                 return

@@ -193,7 +193,7 @@ def problems(plan: Plan) -> Iterator[str]:
             f"after `holdfast switchover {plan.group} --to {plan.node} --force`"
         )
     for node in plan.outdated:
-        yield f"{node} does not answer, or runs an earlier version: run `holdfast upgrade` first"
+        yield f"{node} does not answer: see `holdfast status`, and try again"
     if not plan.let_go and (found := plan.local.measured or plan.local.prospect):
         yield from found.problems
     if plan.local.images:

@@ -35,7 +35,7 @@ ASK_AGAIN = 0.5
 async def unreleased(
     bus: Bus, service: Service, nodes: list[str]
 ) -> dict[str, dict[str, str] | None]:
-    """By node, what it has yet to release, and why; None if it is silent or too old to tell."""
+    """By node, what it has yet to release, and why; None if it is silent."""
     request = SurveyRequest(proposal=Proposal(service=service), nodes=nodes)
     try:
         subject = subjects.admin("decider")

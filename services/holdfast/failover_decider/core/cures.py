@@ -123,7 +123,7 @@ def passing(state: State, view: GroupView, now: float) -> bool:
     record = view.record
     if record.phase != Phase.HELD or record.owner is not None or record.ordered_down:
         return False
-    unsure = state.rules_of_0_5 and reports.runs_somewhere(state, view, now)
+    unsure = reports.runs_somewhere(state, view, now)
     waits = constraints.missing(state, view.group) or (unsure and standby_starts(state, view, now))
     return bool(waits) and of_group(state, view, now) is None
 
@@ -298,7 +298,7 @@ def _down(state: State, view: GroupView, now: float) -> Cure | None:
     if missing := constraints.missing(state, group):
         return next(filter(None, (_required(state, name, now) for name in missing)), None)
     used_up = retry.moves_used_up(state, view, now)
-    if state.rules_of_0_5 and not used_up and standby_starts(state, view, now):
+    if not used_up and standby_starts(state, view, now):
         return None
     if reports.runs_somewhere(state, view, now):
         return Cure("stop what is left of it there, then run", f"holdfast start {group}")

@@ -89,7 +89,7 @@ def accepted(nodes: Mapping[str, Described], *, everything: bool) -> list[str]:
 
 
 def read(nodes: Mapping[str, Described]) -> list[str]:
-    """The further configuration that all nodes are to describe; none if one is too old for that."""
+    """The further configuration that all nodes are to describe; none if one cannot tell."""
     if any(one.read is None for one in nodes.values()):
         return []
     paths = {path for one in nodes.values() for path in one.read or ()}
@@ -211,7 +211,7 @@ def _all(settings: Settings) -> dict[str, Setting]:
 
 
 def _differ(one: str, other: str) -> bool:
-    """Return whether two digests differ. A node of 1.1.0 sends none."""
+    """Return whether two digests differ. For 1.1.0: its nodes send none."""
     return bool(one and other) and one != other
 
 

@@ -156,7 +156,7 @@ def _same(one: Mark, other: Mark) -> bool:
 def _write(step: Step, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
     view = step.state.overrides
     kept = view.stored.switchovers if switchovers is None else switchovers
-    wanted = Overrides(marks=marks, switchovers=kept, event=step.first_owed())
+    wanted = Overrides(marks=marks, switchovers=kept, event=step.mint())
     # The leader recognises its write by comparison, so the store must not abridge it later.
     wanted = fitted(wanted, MAX_RECORD_BYTES)
     _set(step, replace(view, writing=wanted, in_flight=True))

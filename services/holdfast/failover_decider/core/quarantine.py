@@ -34,7 +34,7 @@ def quarantine_group(step: Step, view: GroupView, refusal: Refusal) -> None:
 def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
     """Count what a change of a record tells: a move that ended, a failure at the owner."""
     ended = after.phase == Phase.ACTIVE and before.phase == Phase.STARTING
-    if (ended and _counts(step, before)) or _precaution_begins(before, after):
+    if (ended and _counts(before)) or _precaution_begins(before, after):
         view = step.group(after.group)
         step.set_group(replace(view, moved_at=(*view.moved_at, step.now)[-KEPT:]))
     what, group = _failure(before, after)
@@ -46,12 +46,12 @@ def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
             step.set_node(replace(node, failures=failures))
 
 
-def _counts(step: Step, starting: OwnershipRecord) -> bool:
+def _counts(starting: OwnershipRecord) -> bool:
     """A start counts only after a failure: not the first one, nor one after an ordered stop."""
     intent = starting.intent
     if intent is None or intent.kind not in COUNTED:
         return False
-    if intent.kind != MoveKind.START or not step.state.rules_of_0_5:
+    if intent.kind != MoveKind.START:
         return True
     return starting.home is not None and bool(intent.unplanned or intent.failure or starting.rounds)
 

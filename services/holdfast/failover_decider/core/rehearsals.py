@@ -45,7 +45,6 @@ def comparing(state: State, now: float) -> list[tuple[str, NodeView, NodeView | 
 
 def _may(state: State, group: GroupView, node: NodeView, now: float) -> bool:
     report, owner = node.report(group.group), group.record.owner
-    # An earlier version reports no schedule, and would reject the message.
     if report is None or not report.rehearsal or not report.rehearsal.every:
         return False
     calm = now - group.phase_since >= calm_time(report.rehearsal.every)

@@ -31,10 +31,6 @@ class Step(msgspec.Struct):
         self.effects.append(Emit(draft))
         return Cause(draft.correlation, draft.id)
 
-    def first_owed(self) -> str | msgspec.UnsetType:
-        """The field `event` of a value that is about to be written."""
-        return self.mint() if self.state.rules_of_0_9 else msgspec.UNSET
-
     def owed_ids(self, first: str | msgspec.UnsetType) -> Mint:
         """Gives the ids of the events that a written value owes."""
         return series(first) if first else self.mint

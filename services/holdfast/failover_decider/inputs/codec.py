@@ -8,6 +8,7 @@ import zlib
 from typing import Any
 
 import msgspec
+from msgspec import UNSET
 
 from holdfast.config.agent_table import deciding_options
 from holdfast.config.model import ClusterFile, FenceDevice
@@ -15,10 +16,10 @@ from holdfast.errors import HoldfastError
 from holdfast.events import event_name
 from holdfast.failover_decider.core import messages
 from holdfast.failover_decider.core.messages import Effect, Emit, Input
-from holdfast.failover_decider.core.state import GroupView, State
+from holdfast.failover_decider.core.state import State
 from holdfast.lease import VoterState
-from holdfast.wire import MAX_SNAPSHOT_BYTES, RecoveryPulse, Refused, SnapshotReply
-from holdfast.wire.volumes import VolumePulse
+from holdfast.structs import replace
+from holdfast.wire import MAX_SNAPSHOT_BYTES, Refused, SnapshotReply
 
 MAX_UNPACKED = 64 * 1024 * 1024
 
@@ -85,10 +86,6 @@ _STORED_NAMES = {kind: name for name, kind in (INPUTS | EFFECTS).items()}
 _decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in INPUTS.items()}
 _state_decoder = msgspec.msgpack.Decoder(State)
 _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
-_COPY_DEFAULTS = {
-    field.name: field.default_factory() if callable(field.default_factory) else field.default
-    for field in msgspec.structs.fields(VolumePulse)
-}
 _encoder = msgspec.msgpack.Encoder()
 # Sets have no order of their own: without this, equal effects could be different bytes.
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
@@ -96,7 +93,7 @@ _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 def without_secrets(state: State) -> State:
     """The state without the options of fence devices and the secrets of channels."""
-    return msgspec.structs.replace(state, cluster=without_options(state.cluster))
+    return replace(state, cluster=without_options(state.cluster))
 
 
 def without_options(cluster: ClusterFile) -> ClusterFile:
@@ -107,15 +104,15 @@ def without_options(cluster: ClusterFile) -> ClusterFile:
 
     def stripped(device: FenceDevice) -> FenceDevice:
         kept = dict.fromkeys(deciding_options(device.agent, device.options), "")
-        return msgspec.structs.replace(device, options=kept)
+        return replace(device, options=kept)
 
     nodes = {
-        name: msgspec.structs.replace(node, fence=[stripped(device) for device in node.fence])
+        name: replace(node, fence=[stripped(device) for device in node.fence])
         for name, node in cluster.nodes.items()
     }
     notifications = cluster.notifications.without_secrets()
-    web = msgspec.UNSET  # with the hashes of passwords
-    return msgspec.structs.replace(cluster, nodes=nodes, notifications=notifications, web=web)
+    web = UNSET  # with the hashes of passwords
+    return replace(cluster, nodes=nodes, notifications=notifications, web=web)
 
 
 def encode_state(state: State) -> bytes:
@@ -131,80 +128,21 @@ def decode_state(raw: bytes) -> State:
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    """A snapshot without its secrets, and without fields that earlier consoles would refuse."""
+    """Return a snapshot as bytes, without its secrets."""
+    # For 1.1.0: its `whatif` refuses fields that it does not know. No prediction reads this one.
     nodes = {
-        name: msgspec.structs.replace(
-            node,
-            volumes=[_without_defaults(c) for c in node.volumes],
-            recovery=node.recovery and _without_differences(node.recovery),
-            signals={by: tuple(map(_without_code, found)) for by, found in node.signals.items()},
-        )
+        name: replace(node, recovery=node.recovery and replace(node.recovery, accounts=UNSET))
         for name, node in snapshot.state.nodes.items()
     }
-    standing = snapshot.state.overrides
-    state = msgspec.structs.replace(
-        without_secrets(snapshot.state),
-        nodes=nodes,
-        groups={name: _without_holders(one) for name, one in snapshot.state.groups.items()},
-        notice_probes=msgspec.UNSET,
-        notice_codes=msgspec.UNSET,
-        books_fence_wait=msgspec.UNSET,
-        rules_of_0_5=msgspec.UNSET,
-        rules_of_0_9=msgspec.UNSET,
-        rules_of_1_1=msgspec.UNSET,
-        rules_of_2_0=msgspec.UNSET,
-        overrides=msgspec.structs.replace(
-            standing,
-            stored=_without_event(standing.stored),
-            writing=standing.writing and _without_event(standing.writing),
-        ),
-    )
-    return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
-
-
-def _without_holders(view: GroupView) -> GroupView:
-    """What holds a mount is asked anew for each move."""
-    bare = {node: msgspec.structs.replace(one, held="") for node, one in view.preflights.items()}
-    writing = view.writing and _without_event(view.writing)
-    return msgspec.structs.replace(
-        view, preflights=bare, record=_without_event(view.record), writing=writing
-    )
-
-
-def _without_event(value: msgspec.Struct) -> msgspec.Struct:
-    return msgspec.structs.replace(value, event=msgspec.UNSET)
-
-
-def _without_code(signal: msgspec.Struct) -> msgspec.Struct:
-    return msgspec.structs.replace(signal, code=msgspec.UNSET)
-
-
-def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
-    """No prediction depends on them, or on a withheld restart."""
-    unset = {"differs": msgspec.UNSET, "withheld": msgspec.UNSET, "code": msgspec.UNSET}
-    groups = [msgspec.structs.replace(one, **unset) for one in pulse.groups]
-    return msgspec.structs.replace(pulse, groups=groups, accounts=msgspec.UNSET)
-
-
-def _without_defaults(copy: VolumePulse) -> dict[str, Any]:
-    """The fields that are set. An earlier console then meets a new one only where it matters."""
-    unread = {"undoes_repairs": False, "keeps_mark": False}  # by any rule
-    fields = msgspec.structs.asdict(copy) | unread
-    return {name: value for name, value in fields.items() if value != _COPY_DEFAULTS[name]}
+    state = replace(without_secrets(snapshot.state), nodes=nodes)
+    return _encoder.encode(replace(snapshot, state=state))
 
 
 def decode_snapshot(raw: bytes) -> Snapshot:
     """What `encode_snapshot` wrote. Raises UnknownShape."""
     snapshot = _decode(raw, _snapshot_decoder, "snapshot")
     assert isinstance(snapshot, Snapshot)
-    state = msgspec.structs.replace(
-        snapshot.state,
-        books_fence_wait=True,
-        rules_of_0_5=True,
-        rules_of_1_1=True,
-        rules_of_2_0=True,
-    )
-    return msgspec.structs.replace(snapshot, state=state)
+    return snapshot
 
 
 def pack(snapshot: Snapshot) -> SnapshotReply | Refused:

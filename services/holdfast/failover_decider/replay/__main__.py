@@ -65,7 +65,8 @@ def replay(where: Path, events: Path | None) -> Report:
     compared = [journal.record for journal in journals if journal.record is not None]
     return Report(
         same=not any(one.differences for one in segments) and all(one.same for one in compared),
-        readable=not any(one.problem for one in segments)
+        readable=any(one.replayed for one in segments)
+        and not any(one.problem for one in segments)
         and not any(journal.unreadable for journal in journals),
         journals=journals,
     )

@@ -1,7 +1,6 @@
 """What a replay compares: the rule, the target and the epoch of each decision. Pure.
 
-Sentences, durations, ids and retries are left out, so that a later version may improve them and
-still replay an older journal.
+Sentences, durations, ids and retries are left out, so that improving them makes no difference.
 """
 
 from collections.abc import Mapping

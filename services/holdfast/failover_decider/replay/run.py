@@ -23,6 +23,8 @@ from holdfast.failover_decider.inputs.journal import Entry, Segment
 from holdfast.failover_decider.replay import gist
 
 LOST = "what it continues is missing: the segment before, or the end of that"
+OTHER_RULES = ("0.", "1.")
+"""How the versions begin whose rules the core no longer has. Their segments are only read."""
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,6 +62,8 @@ class SegmentReport(msgspec.Struct, frozen=True, kw_only=True):
     first: Difference | None
     reworded: int = 0
     """Steps that decide as they did, but with other sentences, durations, retries or events."""
+    replayed: bool = True
+    """False: `version` had other rules, so its decisions are only counted and kept."""
     problem: str = ""
     """Why no more of it, or nothing just before it, could be replayed."""
 
@@ -90,7 +94,9 @@ class Replay:
         if not (segment.head.continues and follows and self._state is not None):
             self._state = None
             self.emitted.append([])
-            explained = before is None or before.problem or before.differences
+            explained = (
+                before is None or before.problem or before.differences or not before.replayed
+            )
             if segment.head.continues and not explained:
                 run.problem = LOST
         self._state = run.play(self._state)
@@ -113,6 +119,7 @@ class _Run:
 
     def __init__(self, segment: Segment) -> None:
         self._segment = segment
+        self._replays = not segment.head.version.startswith(OTHER_RULES)
         self._steps = self._made = self._refused = self._differences = self._reworded = 0
         self._first: Difference | None = None
         self.problem = ""
@@ -124,6 +131,11 @@ class _Run:
 
         Returns the state at the end; None if it came to no end.
         """
+        if not self._replays:
+            for entry in self._segment.entries():
+                self._count(entry)
+            self.problem = self._segment.ended if self._segment.damaged else self.problem
+            return None
         try:
             state = decode_state(self._segment.head.state)
             if before is not None and before != state:
@@ -158,15 +170,13 @@ class _Run:
             differences=self._differences,
             first=self._first,
             reworded=self._reworded,
+            replayed=self._replays,
             problem=self.problem,
         )
 
     def _step(self, state: State, entry: Entry) -> State:
-        self._steps += 1
-        self._since = self._since or entry.now
-        self._until = entry.now
         happened = decode_input(entry.kind, bytes(entry.happened))
-        self._count(entry.effects)
+        self._count(entry)
         ids = iter(entry.ids)
         minted = 0
 
@@ -191,8 +201,11 @@ class _Run:
                 self._differ(self._difference(entry, describe(now)))
         return after
 
-    def _count(self, effects: bytes) -> None:
-        for effect in decode_effects(effects):
+    def _count(self, entry: Entry) -> None:
+        self._steps += 1
+        self._since = self._since or entry.now
+        self._until = entry.now
+        for effect in decode_effects(entry.effects):
             if effect[0] == "Emit":
                 _, name, draft = effect
                 self._made += name == "decision_made"

@@ -156,7 +156,7 @@ def _with_differences(tried: Tried, found: Standby) -> Tried:
 
 
 async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> PreflightReply | None:
-    hears = node.boot is not None and node.recovery is not None and node.recovery.looks
+    hears = node.boot is not None and node.recovery is not None
     if not hears or not alive(state, node, clock.monotonic()):
         return None
     assert node.boot is not None
@@ -339,7 +339,7 @@ class Admin:
         asked = [
             self._run_preflight(request.group, node.node, node.boot)
             for node in nodes
-            if node.boot is not None and node.recovery is not None and node.recovery.looks
+            if node.boot is not None and node.recovery is not None
             if alive(state, node, clock.monotonic())
         ]
         return not any(reply and reply.pending for reply in await asyncio.gather(*asked))

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.bus import readers, replicas, reserved
+from holdfast.bus import readers, replicas
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.bus.members import leave_to_voters
 from holdfast.bus.streams import BucketsLost, bucket_times, ensure_streams
@@ -68,17 +68,16 @@ class Buckets:
         memory: BucketMemory,
         others: AskOthers,
         voters: int,
-        reserve: Callable[[], bool] = lambda: False,
         joined: Callable[[], int] | None = None,
     ) -> None:
-        self._reserve, self._joined = reserve, joined or (lambda: voters)
+        self._joined = joined or (lambda: voters)
         self._bus, self._memory, self._others, self._voters = bus, memory, others, voters
 
     async def ensure(self) -> None:
         """Make what is not there yet, as whoever leads. Raises BucketsLost, BusError,
         VoterStoreError."""
         known = await self._known()
-        made = await ensure_streams(self._bus, self._joined(), known=known, reserve=self._reserve())
+        made = await ensure_streams(self._bus, self._joined(), known=known)
         self._memory.store(made)
 
     async def remember(self) -> None:
@@ -114,23 +113,6 @@ def joined_voters(runtime: Runtime) -> int:
     return len({*runtime.cluster.cluster.voters} - {*never_joined(runtime.secrets)})
 
 
-async def reserve_when_due(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
-    """Reserve the streams of an upgraded cluster without waiting for the next change of leader."""
-    if reserved.in_use(runtime.secrets):
-        return
-    while True:
-        await asyncio.sleep(POLL_INTERVAL)
-        if not (leads() and reserved.in_use(runtime.secrets)):
-            continue
-        try:
-            await buckets.ensure()
-            await readers.ensure(runtime.bus, joined_voters(runtime), reserve=True)
-        except (BusError, BucketsLost, VoterStoreError) as error:
-            _log.warning("replies can still be stored as records: %s", error)
-        else:
-            return
-
-
 async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
     """Move the streams while this place leads, until all voters keep them and nobody else does."""
     bus, voters = runtime.bus, len(runtime.cluster.cluster.voters)
@@ -145,7 +127,7 @@ async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[],
         try:
             if await leave_to_voters(runtime.cluster, bus.servers, runtime.secrets):
                 await buckets.ensure()
-                await readers.ensure(bus, voters, reserve=reserved.in_use(runtime.secrets))
+                await readers.ensure(bus, voters)
                 if settled and await replicas.are_complete(bus, voters):
                     return
                 settled = True  # once more: streams that are on their way keep their old settings

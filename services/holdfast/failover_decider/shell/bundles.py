@@ -46,8 +46,6 @@ class Bundles:
 
     async def _install(self, request: PlaceRequest) -> str:
         rt, sealed = self._rt, self._offered
-        if not request.proof:  # a cluster that began with 0.1.0 may admit unsigned requests
-            return "the request is not signed"
         if hashlib.sha256(sealed).hexdigest() != request.install:
             return "the bundle has not arrived"
         with contextlib.suppress(SpoolError):  # a revocation counts for more than its record

@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from holdfast import clock, ids
-from holdfast.bus import readers, reserved
+from holdfast.bus import readers
 from holdfast.bus.bus import BusError
 from holdfast.bus.errors import Conflict
 from holdfast.clock import monotonic
@@ -194,8 +194,7 @@ class StatusPublisher:
 
     async def _ensure(self) -> None:
         if not self._ensured:
-            reserve = reserved.in_use(self._rt.secrets)
-            await readers.ensure(self._rt.bus, joined_voters(self._rt), reserve=reserve)
+            await readers.ensure(self._rt.bus, joined_voters(self._rt))
             self._ensured = True
 
     async def _read(self, name: str) -> None:
@@ -228,13 +227,11 @@ class StatusPublisher:
             try:
                 if name not in self._revisions:
                     _, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
-                reserve = reserved.in_use(self._rt.secrets)
                 written = await readers.write_last_value(
                     self._rt.bus,
                     name,
                     value,
                     self._revisions[name],
-                    reserve=reserve,
                     last=name in self._leaving,
                 )
             except Conflict:

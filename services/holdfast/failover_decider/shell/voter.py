@@ -109,7 +109,6 @@ class Voter:
             electorate=self._pledge.electorate,
             step=self._pledge.step,
             filed=filed,
-            unnamed=self._pledge.unnamed,
             blank=terms is None,
             terms=terms or {},
             lasting=inherited(self._pledge.lasting, started),

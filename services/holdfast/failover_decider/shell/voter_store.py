@@ -28,13 +28,12 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
 
     longest_ttl: float
     electorate: str
-    unnamed: bool = False
     step: int = 0
     lasting: Seconds = {}
     """The longest promises that were given for announced work on the network."""
     without_work: float = 0.0
     """On disk alone, beside such promises: the real `longest_ttl`. That field covers them, too,
-    there, so that an earlier version, put back meanwhile, abstains for as long as they last."""
+    there, so that a reader of only that part abstains for as long as they last."""
     boot: str = ""
     """Of this place, in which it voted last: in another one it may be a copy of this machine."""
 
@@ -63,7 +62,7 @@ def load_all(
 ) -> tuple[dict[str, LeaseTerm] | None, Pledge]:
     """The terms, and the pledge with which a voter of this profile and cluster file begins.
 
-    Terms without a pledge are of a version that wrote none. A pledge without terms is of a voter
+    Stored terms without a pledge count as of the longest ttl. A pledge without terms is of a voter
     that lost them, or was made to forget: it may vote among others now, but what it promised for
     is promised. Terms beside a pledge that does not read are taken for lost, too.
     """
@@ -75,11 +74,10 @@ def load_all(
     if written and pledge is None:
         return None, Pledge(longest_ttl=LONGEST_TTL, electorate=electorate)
     if pledge is None:
-        older = terms is not None
-        longest = LONGEST_TTL if older else max_ttl
-        return terms, Pledge(longest_ttl=longest, electorate=electorate, unnamed=older)
+        longest = max_ttl if terms is None else LONGEST_TTL
+        return terms, Pledge(longest_ttl=longest, electorate=electorate)
     if terms is None:
-        pledge = replace(pledge, electorate=electorate, unnamed=False, step=0)
+        pledge = replace(pledge, electorate=electorate, step=0)
     return terms, replace(pledge, longest_ttl=max(max_ttl, pledge.longest_ttl))
 
 

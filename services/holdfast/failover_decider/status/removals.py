@@ -41,7 +41,7 @@ def removed(state: State, kept: Iterable[str]) -> list[str]:
 def last_event(entity: str, last: EventData | None, now: str) -> EventData | None:
     """Return the event that tells of a removal, or None if `last` leaves nothing to tell.
 
-    The state is one that earlier versions and their subscribers know.
+    The state is one that 1.1.0 and its subscribers know.
     """
     kind, _, name = entity.partition("/")
     epoch = getattr(last, "epoch", 0)

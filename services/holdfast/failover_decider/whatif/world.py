@@ -34,6 +34,7 @@ from holdfast.failover_decider.core.messages import (
     PulseHeard,
     RecordSeen,
     RunFence,
+    RunPreflight,
     SendOrder,
     Tick,
     VoteReceived,
@@ -80,7 +81,13 @@ class Place:
 def _unfinished_again(state: State) -> State:
     """What was under way when the state was taken is begun again: its end is not known here."""
     groups = {
-        name: replace(view, in_flight=False, retry_at=0.0) for name, view in state.groups.items()
+        name: replace(
+            view,
+            in_flight=False,
+            retry_at=0.0,
+            preflights={node: one for node, one in view.preflights.items() if one.answered},
+        )
+        for name, view in state.groups.items()
     }
     nodes = {
         name: replace(view, suspicion=replace(view.suspicion, fencing=None))
@@ -230,6 +237,8 @@ class World:
                 self._after(DELAY, lambda: self._write_overrides(name, overrides, revision))
             case PrepareStreams():
                 self._after(DELAY, lambda: self._feed(name, BucketsChecked()))
+            case RunPreflight():
+                self._after(DELAY, lambda: self._feed(name, self._preflight(effect)))
             case RunFence():
                 self._after(FENCE_TAKES, lambda: self._fence(name, effect))
             case SendOrder():
@@ -238,6 +247,11 @@ class World:
                 self.answers.append(reply)
             case _:
                 pass  # streams and rejected messages change no decision
+
+    def _preflight(self, run: RunPreflight) -> PreflightDone:
+        """Return the node's last objection, or else a reply without one."""
+        known = (one for one in self._preflights if (one.group, one.node) == (run.group, run.node))
+        return next(known, PreflightDone(run.group, run.node, run.boot, PreflightReply()))
 
     def _ask(self, name: str, request: Any, done: Callable[[Vote], None]) -> None:
         def arrive() -> None:

@@ -122,7 +122,7 @@ def _filed(cluster: ClusterFile, watched: WatchedResource, node: str) -> Resourc
 
 
 def _start(watched: WatchedResource) -> WatchedResource:
-    """What names one start: the epoch may rise while it runs, and older versions sent none."""
+    """What names one start: the epoch may rise while it runs."""
     return msgspec.structs.replace(watched, epoch=0)
 
 

@@ -17,7 +17,7 @@ def follow(known: Knowledge, now: Clocks) -> float:
     """Move the known times by any step of the wall clock since the last call; return the time."""
     before, known.clocks = known.clocks, now
     step = now.step_since(before) if before else 0.0
-    # The file of an earlier version has no reading, and may have times in the future.
+    # A stored file may have no reading, and may have times in the future.
     if step or before is None:
         _move(known, step, now.wall)
     return now.wall

@@ -265,7 +265,7 @@ async def _ensure_consumer(js: JetStreamContext) -> None:
             ack_policy=AckPolicy.EXPLICIT,
             ack_wait=ACK_WAIT,
         )
-    # An earlier version may have made it, with other settings.
+    # A stored consumer may have other settings.
     wanted = dataclasses.replace(found, **SETTINGS)
     if wanted != found:
         await js.add_consumer(EVENT_STREAM, wanted)

@@ -154,7 +154,7 @@ class Record:
 
 class _Stamp(msgspec.Struct):
     rebuilt_at: int | None = None
-    """None in the file of an earlier version, which no rebuild has left in place."""
+    """None in a stored file from before this field, which no rebuild has left in place."""
 
 
 def _load(path: Path, rebuilt_at: int) -> Saved:

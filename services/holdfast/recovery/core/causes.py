@@ -89,7 +89,7 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
         return
     due = restart_at(plan, step.state, resource, received)
     restarts = step.now >= due
-    asked = Code.RESTART_ASKED.applies(signal.code, signal.reason)
+    asked = signal.code == Code.RESTART_ASKED
     if restarts and signal.probe == ProbeName.FOLDERS and asked:
         step.set_resource(resource, handled=signal.event)
         rule = Rule.PLANNED_RESTART

@@ -127,7 +127,7 @@ class Withheld(msgspec.Struct, frozen=True):
     reason: str
     since: float | None = None
     """When the instance's checks began to fail, in monotonic seconds. Only their passing ends that.
-    None: an earlier version has stored the entry, and the failure may be over."""
+    None: the stored entry lacks this, and the failure may be over."""
     named: Diagnosed | None = None
 
     def about(self, signal: SignalSummary) -> bool:

@@ -14,10 +14,8 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.local import cgroup, proctable, ticks
-from holdfast.local.proctable import Table
 from holdfast.workloads import log_keeping, processes
 from holdfast.workloads.deadman import DeadMan
-from holdfast.workloads.processes import Process, Workload
 
 EVERY = 1.0
 SHARE = 0.01
@@ -65,21 +63,4 @@ class AncestryTracker:
             else:
                 continue
             found = processes.related(workload, table)
-            _gather(workload, found, table)
             self._dead_man.know(token, frozenset(found))
-
-
-def _gather(workload: Workload, found: set[Process], table: Table) -> None:
-    """What runs in our own control group, as an older version left it, comes into its own."""
-    group = workload.cgroup
-    if group is None:
-        return
-    inside, ours = group.pids(), cgroup.name_of("self")
-    for process in found:
-        if process.pid in inside or process.pid not in table:
-            continue
-        try:
-            if ours and cgroup.name_of(process.pid) == ours:
-                group.enter(process.pid)
-        except OSError:
-            return

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from holdfast.events import Draft
 from holdfast.events.fields import node_entity
-from holdfast.events.signatures import RequestProof
 from holdfast.ids import uuid7
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm import definition, requirements
@@ -33,13 +32,10 @@ class Domains:
         self._turn = asyncio.Lock()
 
     async def serve(self, request: Offer | DefineRequest) -> Acknowledged | Refused:
-        """The gate has put the proof in, if it has verified a signature."""
+        """Keep an offer, or define the domain of a request that the gate has verified."""
         if isinstance(request, Offer):
             self._offers.append(request)
             return Acknowledged(ok=True)
-        if not isinstance(request.proof, RequestProof):
-            # Some clusters accept unsigned requests, which any decider's key can send.
-            return Refused(reason="defining a domain takes an operator's signature: use `holdfast`")
         offer = next((one for one in self._offers if one.digest == request.digest), None)
         if offer is None:
             return Refused(reason="the signed definition has not arrived", transient=True)

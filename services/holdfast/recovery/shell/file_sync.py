@@ -13,7 +13,6 @@ import msgspec
 
 from holdfast.events import Draft
 from holdfast.events.fields import node_entity
-from holdfast.events.signatures import RequestProof
 from holdfast.ids import uuid7
 from holdfast.local import image, programs
 from holdfast.local.environment import clean_environment
@@ -101,8 +100,7 @@ class FileSync:
                 return Refused(reason="the result is gone")
             content = bytes(result[request.offset : request.offset + PIECE_BYTES])
             return Piece(digest=request.digest, offset=request.offset, content=content)
-        # Some clusters accept unsigned requests, which any decider's key can send.
-        if request.command != COMMAND or not isinstance(request.proof, RequestProof):
+        if request.command != COMMAND:
             return Refused(reason=f"this takes an operator's signature of `{COMMAND}`")
         return await self._carry_out(request)
 

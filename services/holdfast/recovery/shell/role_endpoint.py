@@ -9,7 +9,6 @@ An upgrade does not replace it, so `Standing` may only be added to.
 
 import asyncio
 import contextlib
-import os
 import re
 import socket
 import sys
@@ -109,11 +108,9 @@ def _response(
 class Endpoint:
     """Answers from the newest standing that has arrived at the socket `told`."""
 
-    def __init__(self, told: socket.socket, alive_file: str) -> None:
-        """Every version of recovery touches `alive_file` once a second."""
-        self._told, self._alive_file = told, alive_file
+    def __init__(self, told: socket.socket) -> None:
+        self._told = told
         self._standing = Standing(node="", addresses=[], port=0, at=clock.monotonic(), until=0.0)
-        self._touches: set[int] = set()
         self._moved = False
         self._free = asyncio.Semaphore(MAX_CONNECTIONS)
 
@@ -130,20 +127,14 @@ class Endpoint:
             server.close()
 
     def _wanted(self) -> bool:
-        """A recovery that runs and says nothing has an older version, and needs the port itself."""
         self._read()
-        now = clock.monotonic()
-        if now - self._standing.at > AWAY_AFTER:
-            with contextlib.suppress(OSError):
-                self._touches.add(os.stat(self._alive_file).st_mtime_ns)
-        return now < self._standing.ends() and len(self._touches) < 3 and not self._moved
+        return clock.monotonic() < self._standing.ends() and not self._moved
 
     def _read(self) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
                 old = self._standing
                 new = self._standing = msgspec.json.decode(self._told.recv(MAX_TOLD), type=Standing)
-                self._touches.clear()
                 if old.port and (old.addresses, old.port) != (new.addresses, new.port):
                     self._moved = True
 
@@ -179,5 +170,6 @@ async def _head(reader: asyncio.StreamReader) -> bytes:
 
 
 if __name__ == "__main__":
+    # The first argument is the state folder, by which people tell these processes apart.
     told, *listening = (socket.socket(fileno=int(number)) for number in sys.argv[2:])
-    asyncio.run(Endpoint(told, sys.argv[1]).serve(listening))
+    asyncio.run(Endpoint(told).serve(listening))

@@ -12,7 +12,6 @@ from pathlib import Path
 import msgspec
 
 from holdfast.local import ticks, unix_path
-from holdfast.local.state_folder import ALIVE
 from holdfast.recovery.shell import role_endpoint
 from holdfast.recovery.shell.role_endpoint import TOLD_EVERY, Standing
 from holdfast.workloads import outliving
@@ -83,10 +82,10 @@ class RolePort:
             (self._folder / SOCKET).unlink(missing_ok=True)
             with unix_path.address(self._folder / SOCKET) as name:
                 told.bind(name)
-            alive_file = str(self._folder.absolute() / ALIVE)
+            label = f"{self._folder.absolute()}/"
             descriptors = [opened.fileno() for opened in (told, *listeners)]
             self._started = outliving.start(
-                ["-P", "-m", role_endpoint.__name__, alive_file, *map(str, descriptors)],
+                ["-P", "-m", role_endpoint.__name__, label, *map(str, descriptors)],
                 folder=self._folder,
                 name="roles",
                 environment=os.environ,

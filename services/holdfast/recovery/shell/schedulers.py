@@ -1,6 +1,6 @@
 """Sets up the queues of attached nbd devices, while they stay in use.
 
-An earlier version did not set them up, and a udev rule or tuned may set a scheduler at any time.
+A udev rule or tuned may set a scheduler at any time.
 """
 
 import asyncio

@@ -5,9 +5,7 @@ import msgspec
 from holdfast.storage_replication.engine.ports import MAX_RATE, MIN_RATE
 
 VERSION = 4
-"""Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`. 2: it takes
-`Promote.private_socket`. 3: it takes `Receive`, `Discard` and `Promote.arrival`. 4: it keeps what
-a resync cannot explain."""
+"""Of the data path's protocol. The service refuses to run beside a data path with a lower one."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True, tag_field="type"):
@@ -88,11 +86,10 @@ class Promote(Order, frozen=True, kw_only=True, tag="promote"):
     """As in `Lease`."""
     bounds: Bounds = Bounds()
     serve: bool = True
-    """False: only bring the other copies up to date, and take no clients. Only if `State.version`
-    is at least 1. `Demote` ends that role, too."""
+    """False: only bring the other copies up to date, and take no clients.
+    `Demote` ends that role, too."""
     private_socket: str = ""
-    """Without `serve`: take the client of a restore at this Unix socket, and nowhere else. Only if
-    `State.version` is at least 2."""
+    """Without `serve`: take the client of a restore at this Unix socket, and nowhere else."""
     arrival: Arrival | None = None
     """Keep the clients of this waiting export, and carry out what they sent. Failed if the export
     does not wait any more. Any other promotion cuts them off."""
@@ -100,15 +97,14 @@ class Promote(Order, frozen=True, kw_only=True, tag="promote"):
 
 class Receive(Order, frozen=True, kw_only=True, tag="receive"):
     """Open the waiting export at the Unix socket, in place of any other. Only for a replica that is
-    in step with the primary of `epoch`, and if `State.version` is at least 3."""
+    in step with the primary of `epoch`."""
 
     arrival: Arrival
     epoch: int
 
 
 class Discard(Order, frozen=True, kw_only=True, tag="discard"):
-    """Cut off the clients of a waiting export, and drop what they sent. `Demote` does not. Only if
-    `State.version` is at least 3."""
+    """Cut off the clients of a waiting export, and drop what they sent. `Demote` does not."""
 
     only: Arrival | None = None
     """None: whichever waits."""
@@ -151,13 +147,11 @@ class Verify(Order, frozen=True, kw_only=True, tag="verify"):
     `State` tells how far it is, `DataPathEvent(Differences)` what was found."""
 
     member: str
-    repair: bool = False
-    """Then a guarded `Repair` from the primary. Only services of earlier versions ask for it."""
 
 
 class Repair(Order, frozen=True, kw_only=True, tag="repair"):
     """Save what every copy holds in these ranges, then give the primary and these members the
-    content of `source`. Primary only, and only if `State.version` is at least 1. Done: it has
+    content of `source`. Primary only. Done: it has
     begun; `DataPathEvent(Repaired)` tells the result, or why it was refused."""
 
     members: list[str] = []
@@ -184,7 +178,7 @@ class FallBack(Order, frozen=True, kw_only=True, tag="fall_back"):
 
 class Doubt(Order, frozen=True, kw_only=True, tag="doubt"):
     """The record remembers this generation of the copy. If the copy's own is lower, it is durably
-    `State.stale` when this is done, and is no primary. Only if `State.version` is at least 1."""
+    `State.stale` when this is done, and is no primary."""
 
     generation: int
 
@@ -199,7 +193,7 @@ class Lease(Message, frozen=True, kw_only=True, tag="lease"):
 
 
 class Admit(Message, frozen=True, kw_only=True, tag="admit"):
-    """The names of the certificates that count from now on. Only if `State.admits`."""
+    """The names of the certificates that count from now on."""
 
     members: list[str]
     """May open a link, and use NBD over TCP."""

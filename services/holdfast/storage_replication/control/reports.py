@@ -169,12 +169,11 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     """The errno after which the disk is not used any more; 0: it is fine."""
     flushes: dict[str, tuple[int, float]] = {}
     """Of a primary, for itself and each member that it waits for: how many flushes it has timed in
-    this role, and their seconds in all. Empty from the data path of an earlier version."""
+    this role, and their seconds in all."""
     admits: bool = False
-    """It takes `Admit`, and follows the secrets folder. One of an earlier version accepts any
-    certificate of the authority that it read at its start."""
+    """For 1.1.0: always sent as true, or its service sends no `Admit`."""
     version: int = 0
-    """VERSION of the data path; 0: it is from before that was told."""
+    """VERSION of the data path."""
     resync_only: bool = False
     """It is a primary without clients (`Promote.serve`): `role` is `replica`, and it has
     `members`."""
@@ -185,14 +184,13 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     """The copy has gone back in time. It lasts until all of it has been compared with a primary,
     or it is promoted with an accepted loss."""
     settled: bool = False
-    """A replica: its comparison with the primary that it follows has ended, and it has no undo log.
-    False from the data path of an earlier version."""
+    """A replica: its comparison with its primary has ended, and it has no undo log."""
     waiting: Arrival | None = None
     """A replica: its waiting export."""
     primary_silent: bool = False
     """A replica: the link to its primary is open, but not even pings arrive."""
     bytes_written: int | None = None
-    """A primary: what its clients have written in this role. Earlier versions do not count it."""
+    """A primary: what its clients have written in this role."""
 
     @property
     def leads(self) -> bool:

@@ -7,8 +7,6 @@ import msgspec
 from holdfast.storage_replication.control.messages import Order
 from holdfast.storage_replication.control.reports import Done
 
-VIEWS_SINCE = 2
-"""The least `State.version` that takes a `ViewOrder`."""
 Step = Literal["prepare", "cut", "release", "serve", "state", "close"]
 
 

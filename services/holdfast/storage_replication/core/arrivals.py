@@ -5,8 +5,6 @@ from holdfast.storage_replication.core.generations import is_stale
 from holdfast.storage_replication.core.transitions import ChangeRefused, require_restored
 from holdfast.volumes import VolumeRecord
 
-FIRST_VERSION = 3
-"""Of a data path that has a waiting export."""
 OFFLINE = "move the group with `holdfast switchover --offline`, which reboots the guest"
 
 
@@ -33,12 +31,6 @@ def require_fit(
             f"{record.primary or 'nobody'} is the primary at epoch {record.epoch}",
             place=place,
             cure="see where the group runs with `holdfast status`, and move it again",
-        )
-    if state.version < FIRST_VERSION:
-        raise ChangeRefused(
-            f"the data path on {node} is of an earlier version",
-            place=place,
-            cure="its service replaces it; move the group when the copy is in sync again",
         )
 
 

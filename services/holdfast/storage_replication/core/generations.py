@@ -8,7 +8,7 @@ from holdfast.volumes import VolumeRecord
 def is_below(record: VolumeRecord, state: State) -> bool:
     """Whether the copy has a lower generation than it once reported."""
     known = record.members.get(state.member)
-    return known is not None and state.version > 0 and state.generation < known.generation
+    return known is not None and state.generation < known.generation
 
 
 def is_stale(record: VolumeRecord, state: State) -> bool:
@@ -39,8 +39,6 @@ def remember(record: VolumeRecord, state: State, instance: str) -> VolumeRecord:
     if 0 < known.restore_epoch < state.epoch and (state.settled or state.leads):
         members = {**record.members, state.member: replace(known, restore_epoch=0)}
         record = replace(record, members=members)
-    if not state.version:
-        return _noted(record, state.member, known.generation, known.stale)
     generation = max(known.generation, state.generation)
     return _noted(record, state.member, generation, is_stale(record, state))
 

@@ -19,12 +19,6 @@ def require_possible(record: VolumeRecord, size: int) -> None:
             cure=f"set its `size` to at least {size} with `holdfast config edit`; then start its "
             "group once, even if that start fails",
         )
-    if earlier := ", ".join(name for name, one in record.members.items() if not one.keeps_mark):
-        raise ChangeRefused(
-            f"the storage service of {earlier} is not known to keep the mark of a restore",
-            place=place,
-            cure="upgrade every place to 0.6.0 or later, and let each copy start once",
-        )
 
 
 def mark(record: VolumeRecord, restoring: Restoring, epoch: int, size: int) -> VolumeRecord:

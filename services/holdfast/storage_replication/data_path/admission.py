@@ -94,8 +94,7 @@ class Admission:
     def _refusal(self, peer: _Peer) -> str:
         if not peer.named(peer.name):
             return "it is not named: a link needs a member, NBD a member or one of `nbd_clients`"
-        listed = self._pins.get()
-        if listed is not None and not listed.counts(peer.name, peer.pin):
+        if not self._pins.get().counts(peer.name, peer.pin):
             return f"its certificate is not in {pins.FILE}"
         return ""
 

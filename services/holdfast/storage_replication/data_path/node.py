@@ -80,7 +80,6 @@ class Node:
         """Held while the role changes, by whoever changes it."""
         self.changed = True
         """Since the service was told."""
-        self.on_event: Callable[[Event], None] = lambda _event: None
         self._events_sent = 0
         self.questions = SetChangeRequests(send)
         self._slices = TimeSlices(asyncio.get_running_loop().call_soon)
@@ -287,7 +286,6 @@ class Node:
                 what=event,  # type: ignore[arg-type]
             )
         )
-        self.on_event(event)
         if isinstance(event, Deposed):
             asyncio.get_running_loop().call_soon(self._step_down)
 

@@ -88,7 +88,7 @@ def _require_blank(store: FolderStore, file: RawFile) -> None:
 
 
 def _tie(store: FolderStore, file: RawFile, place: str, new: bool) -> None:
-    """Before it is a member, or one that an older Holdfast made; later it must be the same."""
+    """Before it is a member, or one that was stored without it; later it must be the same."""
     if new or not backing.tied(store):
         identity.mark(file.fileno())
         backing.tie(store, identity.identity(file.fileno()))

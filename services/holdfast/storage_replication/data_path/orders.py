@@ -33,11 +33,7 @@ from holdfast.storage_replication.data_path.control_socket import Service
 from holdfast.storage_replication.data_path.node import Node, NotNow
 from holdfast.storage_replication.engine.changes import Growth, add_member
 from holdfast.storage_replication.engine.ports import (
-    Differences,
-    Event,
     FellBack,
-    Repaired,
-    VerifyCut,
 )
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.repair import Repair as RunningRepair
@@ -63,11 +59,9 @@ class Orders:
     def __init__(self, node: Node, send_state: Callable[[], None] = lambda: None) -> None:
         self._node, self._send_state = node, send_state
         self._tasks: set[asyncio.Task[None]] = set()
-        self._repairing: set[str] = set()
         self._last_repair: RunningRepair | None = None
         self._growing: asyncio.Future[int] | None = None
         self._going_back: asyncio.Task[None] | None = None
-        node.on_event = self._event
 
     def receive(self, service: Service, message: Order | Lease | Answer) -> None:
         """Answers over the connection by which it came."""
@@ -272,24 +266,6 @@ class Orders:
             )
         if not primary.upkeep.verify(order.member):
             raise self._not_now(f"{order.member} is not in sync", "wait until it is")
-        (self._repairing.add if order.repair else self._repairing.discard)(order.member)
-
-    def _event(self, event: Event) -> None:
-        if isinstance(event, VerifyCut):
-            self._repairing.discard(event.member)
-        if isinstance(event, Differences) and event.member in self._repairing:
-            self._repairing.discard(event.member)
-            if event.ranges:
-                asyncio.get_running_loop().call_soon(self._repair_found, event)
-
-    def _repair_found(self, found: Differences) -> None:
-        """For `Verify.repair`."""
-        own = self._node.disk.superblock.member
-        order = Repair(id=0, members=[found.member], ranges=found.ranges, source=own, guarded=True)
-        try:
-            self._repair(order)
-        except NotNow as error:
-            self._node.report(Repaired(found.member, len(found.ranges), error.problem))
 
     def _repair(self, order: Repair) -> None:
         primary, last = self._node.primary, self._last_repair

@@ -16,8 +16,8 @@ def tie(store: Store, found: str) -> None:
 
 
 def tied(store: Store) -> bool:
-    """Whether it is known to be on something; not, if that had no identity, or if an older Holdfast
-    made the copy. Raises OSError."""
+    """Whether it is known to be on something; not, if that had no identity, or if the copy was
+    stored without one. Raises OSError."""
     return bool(store.read(NAME))
 
 

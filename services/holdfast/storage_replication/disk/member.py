@@ -246,7 +246,7 @@ def open_member(
     _require_room(file, found.size, place)
     kept = found.clean or found.boot in ("", boot)
     found = replace(found, boot=boot, clean=False, intact=found.intact and kept)
-    found = replace(found, keeping=found.keeping or found.stale)  # of an earlier version
+    found = replace(found, keeping=found.keeping or found.stale)  # stored ones may lack `keeping`
     # Also if nothing changed: what we read may have been written, but not synced, by a process
     # that died.
     superblock.save(store, found)

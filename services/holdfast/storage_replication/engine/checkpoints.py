@@ -84,4 +84,4 @@ class Checkpoints:
             done(0)
 
     def _members(self) -> list[Peer]:
-        return [peer for peer in self._stream.peers.values() if peer.version and peer.phase in FED]
+        return [peer for peer in self._stream.peers.values() if peer.phase in FED]

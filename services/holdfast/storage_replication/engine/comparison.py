@@ -1,20 +1,9 @@
 """The primary's exchange in a resync or verify: requests checksums, and sends what differs."""
 
-from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine.digests import seed_of
 from holdfast.storage_replication.engine.frames import FAST, HOLE, PUNCH, VERIFY, Frame, Kind
 from holdfast.storage_replication.engine.peer import Peer, Phase
 from holdfast.storage_replication.engine.ports import MemberRefused, Ports
 from holdfast.storage_replication.engine.stream import Stream
-
-
-def seed(disk: MemberDisk, peer: Peer) -> int | None:
-    """For `digests`; None for a member of an earlier version."""
-    return seed_of(disk.superblock.uuid) if peer.version else None
-
-
-def _flags(peer: Peer, *, hole: bool) -> int:
-    return HOLE if hole else FAST if peer.version else 0
 
 
 def request_checksums(stream: Stream, peer: Peer, window: int, checkpoint: int) -> bool:
@@ -28,7 +17,7 @@ def request_checksums(stream: Stream, peer: Peer, window: int, checkpoint: int) 
         return False
     unlimited = peer.phase is Phase.RECONCILING
     while (wanted := resync.next(window, unlimited)) is not None:
-        flags = _flags(peer, hole=wanted.hole)
+        flags = HOLE if wanted.hole else FAST
         stream.send(peer, Kind.HASH, offset=wanted.offset, length=wanted.length, flags=flags)
     if resync.exhausted:
         return True
@@ -42,10 +31,9 @@ def verify(stream: Stream, peer: Peer) -> None:
     if peer.verify is None:
         return
     file = stream.disk.file
-    extents = file.extents if peer.version else None
-    while (wanted := peer.verify.question(file.read_disk, extents, stream.seq)) is not None:
+    while (wanted := peer.verify.question(file.read_disk, file.extents, stream.seq)) is not None:
         offset, length, hole = wanted
-        flags = VERIFY | _flags(peer, hole=hole)
+        flags = VERIFY | (HOLE if hole else FAST)
         stream.send(peer, Kind.HASH, offset=offset, length=length, flags=flags)
 
 

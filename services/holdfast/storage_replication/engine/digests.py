@@ -1,7 +1,6 @@
 """Checksums of blocks, by which two members compare what they hold."""
 
 from collections.abc import Callable, Iterator
-from hashlib import blake2b
 
 from xxhash import xxh3_64_intdigest, xxh3_128_digest
 
@@ -13,13 +12,10 @@ def seed_of(uuid: str) -> int:
     return xxh3_64_intdigest(uuid.encode())
 
 
-def digests(data: bytes | bytearray | memoryview, block: int, seed: int | None = None) -> bytes:
-    """XXH3-128 of every block, one after the other; the last block may be shorter. Without a
-    `seed` BLAKE2b-128, which earlier versions use."""
+def digests(data: bytes | bytearray | memoryview, block: int, seed: int) -> bytes:
+    """XXH3-128 of every block, one after the other; the last block may be shorter."""
     view = memoryview(data)
     starts = range(0, len(view), block)
-    if seed is None:
-        return b"".join(blake2b(view[at : at + block], digest_size=SIZE).digest() for at in starts)
     return b"".join([xxh3_128_digest(view[at : at + block], seed) for at in starts])
 
 
@@ -28,7 +24,7 @@ def read_digests(
     offset: int,
     length: int,
     block: int,
-    seed: int | None = None,
+    seed: int,
 ) -> bytes:
     """`digests` of what is read there. For a block that cannot be read, zeroes, which no block
     has: then it differs, and what overwrites it makes the disk put it elsewhere."""

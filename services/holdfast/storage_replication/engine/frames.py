@@ -42,7 +42,6 @@ class Kind(IntEnum):
     PONG = 15  # ←
     RESIZE = 16  # → grow to `offset` bytes
     RESIZED = 17  # ← I did
-    # These only with a replica of version 1:
     ACTIVATE = 18  # → writes to this range will come
     ADVANCE = 19  # → store the generation `offset`
     ADVANCED = 20  # ← I did
@@ -54,16 +53,15 @@ class Kind(IntEnum):
 
 IN_PLACE = 1
 KEEP = 2
-"""Of BEGIN: keep the undo log afterwards. Only for a replica of version 2."""
+"""Of BEGIN: keep the undo log afterwards."""
 VERIFY = 1
 PUNCH = 1
 SOLE_ANSWER = 1
-"""Only for a replica that has offered it in its WELCOME: others end the connection."""
 HOLE = 2
 """Of HASH: only tell, as `length`, how much of the range begins with a hole. The answer has a byte
-of payload if that is not all of it. As FAST, only for a replica of version 1."""
+of payload if that is not all of it."""
 FAST = 4
-"""Of HASH: the checksums are XXH3."""
+"""For 1.1.0: always set in a HASH for checksums, or its replica answers with another algorithm."""
 _FLAGS = {
     Kind.BEGIN: IN_PLACE | KEEP,
     Kind.HASH: VERIFY | HOLE | FAST,

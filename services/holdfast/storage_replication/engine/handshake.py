@@ -16,7 +16,7 @@ from holdfast.storage_replication.interfaces import Link
 
 PROTOCOL = 1
 VERSION = 2
-"""Of what a replica understands beyond that: see `frames.Kind`."""
+"""Of what a replica understands beyond that. A primary refuses a replica with a lower one."""
 Name = Annotated[str, msgspec.Meta(max_length=255)]
 Size = Annotated[int, msgspec.Meta(le=(1 << 63) - 1)]
 """Bytes, as many as a file may have."""
@@ -58,12 +58,12 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     active: bytes
     """Its activity log: a bit per extent, little-endian, compressed (zlib)."""
     sole_answer: bool = False
-    """It knows the flag SOLE_ANSWER. Version 0.2.0 neither sends nor reads this field."""
+    """For 1.1.0: always sent as true, or its primary does not use the flag SOLE_ANSWER."""
     version: int = 0
-    """The replica's `VERSION`; 0 from a release that does not send the field."""
+    """The replica's `VERSION`."""
     generation: Size = 0
     stale: bool = False
-    """It has gone back in time. `active` then has all bits, which earlier versions heed, too."""
+    """It has gone back in time. `active` then has all bits."""
     resumed: bool = False
     """It has followed this epoch before, and has neither restarted nor gone back since."""
     keeping: bool = False
@@ -108,7 +108,7 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     superblock = stream.disk.superblock
     count = superblock.geometry.extents(superblock.size)
     message, inflating = decode(payload, Welcome), zlib.decompressobj()
-    if message is None:
+    if message is None or message.version < VERSION:
         return None
     try:
         active = inflating.decompress(message.active, count // 8 + 2)
@@ -122,11 +122,11 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     # Otherwise its log holds only what this primary sent, of which `lose` has marked enough.
     if not (message.resumed and peer.seen):
         _mark(stream, peer, active)
-    peer.version, peer.generation = message.version, max(peer.generation, message.generation)
+    peer.generation = max(peer.generation, message.generation)
     if peer.differs:
         own = disputed.read(stream.disk.store, peer.name)
         peer.disputed = disputed.union(own, message.disputed)
-    peer.size, peer.sole_answer = peer.greeted, message.sole_answer
+    peer.size = peer.greeted
     return message
 
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from holdfast.storage_replication.engine import comparison, handshake
 from holdfast.storage_replication.engine.counted_members import CountedMembers
+from holdfast.storage_replication.engine.digests import seed_of
 from holdfast.storage_replication.engine.frames import IN_PLACE, KEEP, Kind
 from holdfast.storage_replication.engine.peer import FED, Backlog, Peer, Phase
 from holdfast.storage_replication.engine.ports import (
@@ -94,7 +95,7 @@ class Membership:
         """It accepts our epoch and says what it has."""
         welcome = handshake.welcome(self._stream, peer, payload)
         if welcome is None:
-            self.lose(peer, "its WELCOME is invalid")
+            self.lose(peer, "its WELCOME is invalid, or from a data path older than that of 1.1.0")
             return
         peer.refusal = peer.reported_refusal = ""
         # In place only what is consistent in any mixture: a member that has all that was
@@ -120,7 +121,11 @@ class Membership:
         peer.flush_times.abandon()
         disk = self._stream.disk
         peer.resync = Resync(
-            peer.dirty, disk.file, disk.geometry, disk.superblock.size, comparison.seed(disk, peer)
+            peer.dirty,
+            disk.file,
+            disk.geometry,
+            disk.superblock.size,
+            seed_of(disk.superblock.uuid),
         )
         peer.backlog = None if in_place or peer.distant else Backlog(self._settings.window)
         peer.resync.disputed = peer.disputed

@@ -191,10 +191,6 @@ class Peer:
     """Of its volume, as far as it said: so large that what was new there is zero."""
     greeted: int = 0
     """The size that it was told in HELLO."""
-    sole_answer: bool = False
-    """Its last WELCOME offered the flag SOLE_ANSWER."""
-    version: int = 0
-    """Of its last WELCOME."""
     generation: int = 0
     """The highest that the member is known to have stored."""
     covered: int = 0
@@ -233,7 +229,7 @@ class Peer:
     @property
     def must_keep(self) -> bool:
         """Whether a resync could overwrite differences that it cannot tell from missed writes."""
-        return self.differs and not self.disputed and self.version >= 2
+        return self.differs and not self.disputed
 
     @property
     def caught_up(self) -> bool:

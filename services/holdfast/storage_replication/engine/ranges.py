@@ -33,13 +33,11 @@ class Ranges:
     def fetch(self, member: str, offset: int, length: int, done: ReadDone) -> None:
         """What a member's disk holds at this point of the write order; at most MAX_PAYLOAD.
 
-        ENOTCONN: the member does not have all writes. EOPNOTSUPP: it is of an earlier version.
+        ENOTCONN: the member does not have all writes.
         """
         peer = self._stream.peers.get(member)
         if peer is None or peer.phase is not Phase.STREAMING or self._stream.ended:
             done(errno.ENOTCONN, b"")
-        elif not peer.version:
-            done(errno.EOPNOTSUPP, b"")
         elif len(peer.fetches) >= MAX_FETCHES:
             done(errno.ENOBUFS, b"")
         else:

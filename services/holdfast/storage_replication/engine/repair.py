@@ -297,8 +297,6 @@ class Repair:
         waiting = set(self._copies) - {self._own}
 
         def arrived(copy: str, error: int, data: bytes) -> None:
-            if error == errno.EOPNOTSUPP:
-                raise _refused(f"the data path on {copy} is of an earlier version", "upgrade it")
             if error not in (0, errno.EIO):
                 raise _refused(f"the copy on {copy} was lost", "wait until it is in sync")
             present[copy] = None if error else data

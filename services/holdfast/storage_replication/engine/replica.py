@@ -320,14 +320,14 @@ class Replica:
     def _hash(self, frame: Frame) -> None:
         file, offset, block = self.disk.file, frame.offset, self.disk.geometry.block
         hole = file.hole(offset, frame.length)
-        seed = self._seed if frame.flags & FAST else None
         if frame.flags & HOLE:
             found = b"" if hole == frame.length else b"\1"
         elif hole == frame.length and not frame.flags & VERIFY:
-            found = digests(bytes(hole), block, seed)  # reading would fill the cache with zeroes
+            # Reading would fill the cache with zeroes.
+            found = digests(bytes(hole), block, self._seed)
         else:
             read = file.read_disk if frame.flags & VERIFY else file.pread
-            found = read_digests(read, offset, frame.length, block, seed)
+            found = read_digests(read, offset, frame.length, block, self._seed)
         self._send(
             Kind.HASHES, frame.sequence, offset=offset, length=hole, payload=found,
             flags=frame.flags,

@@ -38,13 +38,10 @@ class Piece(NamedTuple):
 
 
 class Resync:
-    """Of one member; ends with it, or with its link.
-
-    `seed` is for `digests`. None: the member is of an earlier version, and is asked for no holes.
-    """
+    """Of one member; ends with it, or with its link. `seed` is for `digests`."""
 
     def __init__(
-        self, dirty: Bitmap, file: DataFile, geometry: Geometry, size: int, seed: int | None
+        self, dirty: Bitmap, file: DataFile, geometry: Geometry, size: int, seed: int
     ) -> None:
         self._dirty, self._file, self._geometry, self.size = dirty, file, geometry, size
         self._seed = seed
@@ -148,7 +145,7 @@ class Resync:
 
     def _first_of(self, whole: Piece) -> Piece:
         offset, chunk = whole.offset, self._geometry.chunk
-        if whole.hole and self._seed is not None and (hole := self._hole(whole)):
+        if whole.hole and (hole := self._hole(whole)):
             self._step = chunk
             return Piece(offset, hole, True)
         length = min(self._step if whole.hole else self.piece, self.piece, whole.length)

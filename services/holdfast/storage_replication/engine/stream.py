@@ -95,7 +95,7 @@ class Stream:
         start = extents.start * disk.geometry.extent
         size = min(len(extents) * disk.geometry.extent, disk.superblock.size - start, MAX_LENGTH)
         for peer in self._fed:
-            if peer.version and peer.link is not None:
+            if peer.link is not None:
                 # Their logs are synced beside this one, and not after it.
                 header = encode(Kind.ACTIVATE, self.epoch, self.seq, offset=start, length=size)
                 peer.link.send(header, at_once=True)
@@ -271,7 +271,7 @@ class Stream:
                 if peer.lag is not None:
                     peer.lag.flushing(seq, size)
                 # The lag of an async member goes by what it has applied.
-                if peer.sole_answer and peer.lag is None and peer.applied >= self._awaited:
+                if peer.lag is None and peer.applied >= self._awaited:
                     flags = SOLE_ANSWER
             if peer.link is not None:
                 # They sync while this disk does.

@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from holdfast.storage_replication.engine import disputed
-from holdfast.storage_replication.engine.comparison import seed
+from holdfast.storage_replication.engine.digests import seed_of
 from holdfast.storage_replication.engine.frames import Kind
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.pace import Pace
@@ -95,7 +95,7 @@ class Upkeep:
         if peer.phase is not Phase.STREAMING or peer.verify is not None:
             return False
         disk = self._stream.disk
-        peer.verify = Verify(disk.geometry, disk.superblock.size, seed(disk, peer))
+        peer.verify = Verify(disk.geometry, disk.superblock.size, seed_of(disk.superblock.uuid))
         return True
 
     def _check_peer(self, peer: Peer, now: float) -> None:

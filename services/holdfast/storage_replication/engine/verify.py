@@ -38,7 +38,7 @@ class _Area(NamedTuple):
 class Verify:
     """Of one member."""
 
-    def __init__(self, geometry: Geometry, size: int, seed: int | None = None) -> None:
+    def __init__(self, geometry: Geometry, size: int, seed: int) -> None:
         self._geometry, self._seed = geometry, seed
         self._left = deque([_Area(0, size, MAX_HOLE)])
         self._open: dict[int, tuple[bytes, int, int]] = {}
@@ -61,17 +61,15 @@ class Verify:
         """All was compared."""
         return not self._left and not self._open
 
-    def question(
-        self, read: Read, extents: Extents | None, seq: int
-    ) -> tuple[int, int, bool] | None:
+    def question(self, read: Read, extents: Extents, seq: int) -> tuple[int, int, bool] | None:
         """Offset and length of the next range to ask about, and whether it is a hole here; None if
         nothing may be asked now.
 
-        `extents`: None if the member cannot be asked about holes. `seq`: of the last write.
+        `seq`: of the last write.
         """
         failures = 0  # a read that fails may take long, so a turn has only a few
         while self._left and len(self._open) + failures < _WINDOW:
-            if extents is not None and self._left[0].hole:
+            if self._left[0].hole:
                 area = self._take(self._left[0].hole)
                 parts = list(_parts(area, extents, self._geometry.chunk))
                 if parts == [area]:

@@ -19,8 +19,8 @@ class StoredEpoch(msgspec.Struct, frozen=True, kw_only=True):
     mark: Mark = Mark()
     active: bool = False
     marked: bool | None = None
-    """Of a volume of driver `directory`: its folder bore a mark. None: an older Holdfast, which did
-    not note it, wrote this."""
+    """Of a volume of driver `directory`: its folder bore a mark. None: the stored file does not
+    say."""
     since: float = 0.0
     """Of a replicated volume: `NodeLease.since` of the lease under which it is known to be ours."""
 

@@ -186,7 +186,7 @@ class Application:
     async def _carry_out(self, action: Action, person: Person) -> Result:
         rt = self._rt
         signer = Signer(rt.cluster.cluster.name, rt.secrets / "web.nk", person.grant)
-        bus = rt.bus.signing_with(signer if person.signed else None)
+        bus = rt.bus.signing_with(signer)
         return await carry_out(bus, rt.cluster, action, marked(person.name, STATED_BY_WEB))
 
     @contextlib.asynccontextmanager

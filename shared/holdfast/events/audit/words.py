@@ -113,14 +113,13 @@ class Words:
             return f"{key} is not an operator's key"
         if found.retired_at and _seconds(found.retired_at, at) > LASTS:
             return f"the key of {found.name} was retired at {found.retired_at}"
-        # With the shared key, earlier versions record a login, which may be a person's name now.
+        # Stored events of the shared key may name a bare login, which is a person's name now.
         wrong = name != found.name if found.personal else self._is_person(name, at)
         return f"the key is that of {found.name}" if wrong else ""
 
     def _unsigned(self, name: str, at: str) -> str:
-        """Earlier versions record no signature, so only a person's name is known to need one."""
-        strict = self._operators is not None and not self._operators.unsigned
-        return "it holds no signature" if strict and self._is_person(name, at) else ""
+        """Stored events may be from before signatures, so only a person's name needs one."""
+        return "it holds no signature" if self._is_person(name, at) else ""
 
     def _is_person(self, name: str, at: str) -> bool:
         """Whether that name had a key of its own at that time."""

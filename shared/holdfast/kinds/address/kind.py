@@ -1,7 +1,7 @@
 """The `address` kind: adds a service address on the group's node, and removes it at a stop.
 
 What Holdfast adds is marked. An address without the mark is the host's own, with two exceptions:
-the resource runs here (an earlier version set no mark); or the host did not have the address when
+the resource runs here; or the host did not have the address when
 the resource was configured, and somebody has since added it beside the host's own.
 """
 
@@ -46,8 +46,7 @@ class Ownership:
         self._owner = ""
         with contextlib.suppress(OSError, ValueError):
             self._owner = path.read_text().strip() if path else ""
-        self._first_sight = not self._owner
-        if self._first_sight:
+        if not self._owner:
             with contextlib.suppress(OSError):
                 self._note(_SERVICE if all(one.marked for one in network.where(wanted)) else _HOST)
 
@@ -57,11 +56,9 @@ class Ownership:
         self._note(_SERVICE)
 
     def inherit(self, known: ResourceState) -> None:
-        """Take what an earlier run of recovery started. A start that was refused has no instance,
-        nor has one that an earlier version left unfinished; but that version left no record."""
-        if known.may_run and (known.instance or self._first_sight):
+        """Take what an earlier run of recovery started. A refused start has no instance."""
+        if known.may_run and known.instance:
             self.take()
-        self._first_sight = False
 
     def of_the_service(self, assigned: Sequence[Assigned]) -> list[Assigned]:
         """Where the address may be removed."""

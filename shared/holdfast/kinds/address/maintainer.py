@@ -39,7 +39,7 @@ class Maintainer:
             self._due = [0.0, *_schedule()]
         self.position = link, address
         beside = {one.address.ip for one in homes(assigned, address) if one.link == link.index}
-        # A service address of an earlier version looks like the host's own until it is marked.
+        # A service address that was added by hand looks like the host's own until it is marked.
         self._homes = beside or self._homes - {one.address.ip for one in assigned if one.marked}
 
     async def run(self) -> None:

@@ -12,7 +12,7 @@ from holdfast.local import programs
 NONE = ("", "no")
 LOG_WITHIN = 30.0
 _LOGGED = r"the restart policy of (\S+) was ([a-z-]+) and is `no` now"
-"""Versions up to 0.3.0 kept the policy only in this line of their log."""
+"""A stored policy may exist only in this line of recovery's log."""
 
 
 class Policy(msgspec.Struct, frozen=True, kw_only=True):

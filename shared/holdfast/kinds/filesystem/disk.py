@@ -53,7 +53,7 @@ class Disk:
         try:
             with self._store.locked(self.volume):
                 identity, export = self._identity(path), self.volume
-                if self.replicated and sizing.grows_online(path, export):
+                if self.replicated:
                     export += OPEN_ENDED  # only a FUSE file uses this name
                 known = attaching.attach(self._store, self.volume, export, path, identity)
         except AttachError as error:
@@ -76,14 +76,12 @@ class Disk:
             raise Problem("its device is not attached")
         if why := self.healthy():
             raise Problem(why)
-        device, path = devices[0], os.environ.get(SOCKET, "")
+        device = devices[0]
         present = sizing.device_size(device)
         size = self._size() if self.replicated else present
         if size <= present:
             return device, present
         cure = "it grows when its group is restarted or moved"
-        if known.uri != attaching.uri_of(self.volume + OPEN_ENDED, path):
-            raise Problem(f"an earlier version attached or serves its device: {cure}")
         try:
             (sizing.enlarge_loop if known.how == "file" else sizing.enlarge_nbd)(device, size)
         except OSError as error:

@@ -45,7 +45,7 @@ class Note(msgspec.Struct, frozen=True, kw_only=True):
     pid: int = 0
     ticks: int = 0
     name: str = ""
-    """What the section names. Empty in the note of an earlier version, as are the next two."""
+    """What the section names."""
     disk: str = ""
     """`major:minor` of its disk."""
     mount: Seen | None = None

@@ -59,12 +59,8 @@ def _is_ours(task: Task, note: Note | None, mount: Mount, table: Sequence[Mount]
         return False
     if seen is not None and replace(seen, id=mount.id) == Seen.of(mount):
         return True
-    if note is not None and seen is None and (disk := _disk(mount)):
-        # Mounted but not noted yet: by a start that was ended, or by an earlier version.
-        earlier = not note.name and note.device == path_of(task.device) != ""
-        lowest = next(one for one in table if one.point == mount.point and one.type != "autofs")
-        if note.disk == disk or (earlier and mount == lowest):
-            return True
+    if note is not None and seen is None and (disk := _disk(mount)) and note.disk == disk:
+        return True  # mounted by a start that was ended before it could note the mount
     if task.binds:
         return mount == mounts.at(table, mount.point) and _binds(task, mount, note)
     return _is_named(task, mount)

@@ -109,7 +109,7 @@ def busy(note: Note) -> str:
     """Why it may still be written to, though it is not in the table; "" if it is not."""
     if notes.unmounting(note):
         return f"process {note.pid} is still unmounting it"
-    if disk := disk_of(note):
+    if disk := note.disk:
         return f"the kernel has not let go of {note.device}" if _held(disk) else ""
     return "it was unmounted lazily, and is still in use" if lazy_users(note) else ""
 
@@ -129,7 +129,7 @@ def _held(disk: str) -> bool:
 
 def lazy_users(note: Note) -> list[User]:
     """Who still uses the noted mount after it has left every table."""
-    disk, seen = disk_of(note), note.mount
+    disk, seen = note.disk, note.mount
     if not (disk or seen):
         return []
     id, device = (seen.id, seen.device) if seen else (None, disk)
@@ -141,8 +141,3 @@ def lazy_users(note: Note) -> list[User]:
         ),
         devices=[device],
     ).users()
-
-
-def disk_of(note: Note) -> str:
-    """`major:minor` of the noted disk, or "". An earlier version noted only its path."""
-    return note.disk or block_device.number(note.device)

@@ -107,7 +107,7 @@ class _Ending:
         """
         # The note ends when another disk gets the number, which can happen during this wait.
         while remains.busy(note) and notes.read(self._task):
-            disk = remains.disk_of(note)
+            disk = note.disk
             if other := next((one for one in mounts.read() if one.device == disk), None):
                 raise Problem(f"{note.device} is mounted at {other.point}, too: unmount it there")
             left = self.unmount(thorough=True)

@@ -26,7 +26,7 @@ from holdfast.parsing.sizes import spelled
 CHANGING_WITHIN = 120.0
 """Seconds: a file written more recently is expected to be a part of the last pass."""
 MOUNT_POINT = 0, stat.S_IFDIR | 0o700
-"""The owner and mode of a mount point that an earlier version has made, without a mark."""
+"""The owner and mode of a stored mount point that has no mark."""
 
 
 def measure(task: Task) -> Returnable:

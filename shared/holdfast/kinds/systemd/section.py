@@ -32,7 +32,6 @@ class SystemdResource(
 
     unit: Annotated[str, Meta(min_length=1, max_length=255)]
     stop_timeout: Positive = AS_THE_UNIT_ASKS
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     triggers: Annotated[list[_Trigger], Meta(max_length=16)] | UnsetType = UNSET
     host_name: Annotated[str, Meta(pattern=r"^\w[\w.-]*$", max_length=64)] | UnsetType = UNSET
     stop_holds: bool | UnsetType = UNSET

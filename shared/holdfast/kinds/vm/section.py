@@ -24,7 +24,6 @@ class VmResource(adoptable.ManageableSection, frozen=True, kw_only=True, tag="vm
     is_guest: ClassVar[bool] = True
     domain: Annotated[str, Meta(min_length=1, max_length=200)]
     memory_dir: Annotated[str, Meta(min_length=1, max_length=400)] | None = None
-    # Left out when unset, so that an earlier version reads this one's snapshots.
     live_migration: bool | UnsetType = UNSET
     state_volume: Name | UnsetType = UNSET
     start_timeout: Positive = 120.0

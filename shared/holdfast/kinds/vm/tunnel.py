@@ -37,7 +37,7 @@ def empty_folder(folder: Path, owner: int | str = 0) -> None:
     SOCKETS.mkdir(parents=True, exist_ok=True)
     SOCKETS.chmod(0o711)
     folder.mkdir(mode=0o700)
-    selinux.label_folder(folder)  # its path cannot change: the peer may run an older version
+    selinux.label_folder(folder)  # its path cannot change: the peer may run the previous release
     shutil.chown(folder, owner)
 
 

@@ -1,6 +1,5 @@
 """The keys `rehearse_every` and `rehearse_without`."""
 
-import msgspec
 import pytest
 
 from holdfast import checks
@@ -28,12 +27,6 @@ checks = [{{ kind = "tcp", host = "db", port = 1 }}, {{ kind = "tcp", host = "::
 
 def loaded(folder, keys):
     return load(write_cluster_file(folder, [], extra=GROUP.format(keys=keys)))
-
-
-def test_a_file_without_the_keys_is_encoded_as_earlier_versions_read_it(tmp_path):
-    cluster = loaded(tmp_path, "")
-    assert b"rehearse" not in msgspec.json.encode(cluster)
-    assert rehearsed(cluster.groups["shop"]) == cluster.groups["shop"]
 
 
 @pytest.mark.parametrize(("typed", "seconds"), [("7d", 7 * 86_400), ("never", 0)])

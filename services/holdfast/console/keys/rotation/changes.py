@@ -59,7 +59,6 @@ class Changes:
         key_list.record(self._out)
 
     def _trust(self) -> None:
-        key_list.trust_folders(self._out, self._places)  # or any certificate would open a route
         second = {user + OTHER: self._new_key(user) for user in self._old_keys}
         key_list.write_register(self._out, key_list.read_register(self._out) | second)
         listed = operators.read(self._out)
@@ -113,9 +112,6 @@ class Changes:
         for holder, kind, pin in self._new_pins():
             key_list.set_pins(self._out, holder, kind, [pin])
         key_list.withdraw(self._out, self._old_keys.values())
-        known = key_list.stored(self._out)
-        unlisted = [one for one in known.unlisted if one not in self._holders]
-        key_list.record(self._out, replace(known, unlisted=unlisted))
         if self._scope.authority:
             for name in ("ca.key", "ca.pem"):
                 _copy(self._new / "ca" / name, folder(self._out / "ca") / name)

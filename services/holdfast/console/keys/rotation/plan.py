@@ -9,7 +9,6 @@ from enum import StrEnum
 
 import msgspec
 
-from holdfast.console.provision.credentials import READER
 from holdfast.keys.operators import OPERATOR
 from holdfast.keys.route_tokens import RouteTokens
 from holdfast.wire import StatusReply
@@ -100,17 +99,6 @@ def reconnects(rotation: Rotation, step: Step) -> bool:
     """Whether the step may close routes or the connections of services."""
     of_places = rotation.scope.token or len(rotation.people()) < len(rotation.scope.holders)
     return of_places and step.phase in (Phase.USE, Phase.DROP)
-
-
-def earlier_data_paths(rotation: Rotation, status: StatusReply) -> dict[str, list[str]]:
-    """By node, the volumes whose data path is of an earlier version, and would keep replaced
-    certificates."""
-    found: dict[str, list[str]] = {}
-    if not {*rotation.operators(), READER} >= set(rotation.scope.holders):
-        for one in status.volumes:
-            if one.heard and one.pulse.earlier_tls:
-                found.setdefault(one.node, []).append(one.pulse.volume)
-    return found
 
 
 def setbacks(before: StatusReply, now: StatusReply, absent: Collection[str] = ()) -> list[str]:

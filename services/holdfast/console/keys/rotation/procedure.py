@@ -55,7 +55,7 @@ class How:
     copied: bool = False
     """Continue after you have copied the files that the last run asked for to their place."""
     move_if_needed: bool = False
-    """Switch a group over if its volume cannot load new certificates while it is in use."""
+    """Has no effect: every volume loads new certificates while it is in use."""
     timeout: Timeout = 180.0
     """How long to wait for the cluster at each step, such as 90s or 5m."""
 
@@ -76,12 +76,10 @@ async def carry_out(names: tuple[str, ...], what: What, how: How, which: Which) 
         if how.plan:
             raise OnlyPlanned
         if begun is None:
-            await run.permit(move=how.move_if_needed)
+            await run.permit()
             if not (how.yes or await agrees("Replace them?")):
                 report("nothing was changed; in a script, give --yes")
                 raise Refusal
-            if how.move_if_needed:
-                await run.replace_earlier_data_paths()
             places = run.rotation.places
             run.rotation = record.begin(folder.path, folder.cluster, wanted, places)
         else:

@@ -5,11 +5,8 @@ from contextlib import asynccontextmanager, nullcontext
 
 from holdfast.client.connection import connected
 from holdfast.codes import Code
-from holdfast.config.model import VolumeResource
 from holdfast.console.config import retired
-from holdfast.console.config.verified import trusted
 from holdfast.console.deploy import acceptance
-from holdfast.console.deploy.preflight import MOVE_FIRST, health_problems
 from holdfast.console.deploy.running import AGAIN, Running
 from holdfast.console.keys.distribution import KeyFolder, distribute, verifying
 from holdfast.console.keys.rotation import plan, record
@@ -42,12 +39,10 @@ class Run:
         """The steps that are not done."""
         return plan.remaining(self.rotation, self.absent)
 
-    async def permit(self, *, move: bool) -> None:
+    async def permit(self) -> None:
         """Refuse before the first change what would be refused halfway."""
         async with self._cluster() as cluster:
-            status = await cluster.settled(lease=False)
-        for problem in () if move else self._earlier_data_paths(status):
-            raise HoldfastError(problem, place=REASON, cure=MOVE_FIRST)
+            await cluster.settled(lease=False)
         if self._folder.tls and self.rotation.scope.holders:
             places = await verifying(self._folder)
             if silent := [one for one in self._folder.places() if one not in places]:
@@ -56,34 +51,6 @@ class Run:
                 raise HoldfastError(problem, place=", ".join(silent), cure=cure)
             authority = self.rotation.scope.authority
             acceptance.require_before_issuing(self._folder.path, places, new_authority=authority)
-
-    async def replace_earlier_data_paths(self) -> None:
-        """Switch over the groups of their volumes: a replica's data path is replaced by itself."""
-        async with self._cluster() as cluster:
-            found = plan.earlier_data_paths(self.rotation, await cluster.status())
-            if not found:
-                return
-            groups = trusted(await cluster.verifier().examine()).cluster().groups
-            for node, volumes in found.items():
-                using = [
-                    name
-                    for name, group in groups.items()
-                    for one in group.resources.values()
-                    if isinstance(one, VolumeResource) and one.volume in volumes
-                ]
-                await cluster.empty(node, using)
-            cluster.problems = lambda _, now: [
-                *self._earlier_data_paths(now),
-                *health_problems(now, self.absent),
-            ]
-            await cluster.settled()
-
-    def _earlier_data_paths(self, status: StatusReply) -> list[str]:
-        return [
-            f"the data path of {', '.join(volumes)} on {node} dates from before the upgrade, and "
-            "cannot take new certificates"
-            for node, volumes in plan.earlier_data_paths(self.rotation, status).items()
-        ]
 
     async def permit_again(self) -> None:
         """Before a rotation is resumed: a clock may have changed since it began."""

@@ -226,7 +226,7 @@ def of_nodes(plan: Plan, answers: preflight.Answers) -> Iterator[str]:
     for node in plan.draft.nodes:
         answer = answers[node]
         if answer.unable or answer.guest is None or answer.details is None:
-            yield f"{node}: {answer.unable or 'its version is too old: run `holdfast upgrade`'}"
+            yield f"{node}: {answer.unable or 'it has not examined the guest'}"
             continue
         yield from (f"{node}: {why}" for why in answer.guest.lacks)
         if node != home and answer.running:

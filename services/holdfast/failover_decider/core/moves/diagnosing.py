@@ -20,7 +20,7 @@ from holdfast.wire.pulses import Diagnosed
 
 def diagnosed(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
     """The verdict, descending from the diagnosis of its fault if it answers one."""
-    if verdict is None or step.state.diagnosed is None:
+    if verdict is None:
         return verdict
     after, cause = verdict.after, ""
     if finding := _finding_behind(step, view, verdict):
@@ -83,7 +83,7 @@ def _event(view: GroupView, found: Diagnosis) -> CauseDiagnosed:
 
 def _said_of_every_host(state: State, found: Diagnosis) -> bool:
     """Whether a fault of every host was named from a signal that still stands, on any host."""
-    said = {one.signal for one in (state.diagnosed or {}).values() if one.cause == found.cause}
+    said = {one.signal for one in state.diagnosed.values() if one.cause == found.cause}
     return found.cause is Named.EVERY_HOST and any(
         one.event in said for node in state.nodes.values() for one in layers.own_signals(node)
     )
@@ -91,7 +91,7 @@ def _said_of_every_host(state: State, found: Diagnosis) -> bool:
 
 def _name(step: Step, found: CauseDiagnosed, after: Cause) -> Cause:
     """Emit the diagnosis, unless this decider has done so; returns its event."""
-    named = step.state.diagnosed or {}
+    named = step.state.diagnosed
     key = f"{found.node}/{found.group}/{found.cause}/{found.response}"
     known = named.get(key)
     if known is not None and known.incident == after.incident and known.signal in found.signals:

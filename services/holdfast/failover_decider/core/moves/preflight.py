@@ -1,8 +1,7 @@
 """Before a group is stopped for a move, recovery at both ends is asked whether the move can work.
 
 The target may lack a program. The owner may lack the one that stops the group, or something there
-may hold a file system. After a refusal nothing is stopped. An earlier version of recovery does not
-know the request, and the move goes on. A failover never waits for the owner.
+may hold a file system. After a refusal nothing is stopped. A failover never waits for the owner.
 """
 
 from holdfast.failover_decider.core.messages import PreflightDone, RunPreflight
@@ -89,7 +88,7 @@ def on_preflight_done(step: Step, done: PreflightDone) -> None:
 
 def _disabling(step: Step, view: GroupView, stop: Decision) -> Verdict:
     """The stop that the cluster file calls for can wait until nothing holds a file system."""
-    if step.state.rules_of_0_5 and _ask(step, view.group, step.node(view.record.owner or "")):
+    if _ask(step, view.group, step.node(view.record.owner or "")):
         return None
     why = held(step.state, view, step.now)
     return Refusal(stop.rule, why, stop.after, stop.evidence) if why else stop
@@ -97,7 +96,7 @@ def _disabling(step: Step, view: GroupView, stop: Decision) -> Verdict:
 
 def _ask(step: Step, group: str, node: NodeView) -> bool:
     """Whether its answer is to be waited for."""
-    if node.boot is None or node.recovery is None or not node.recovery.looks:
+    if node.boot is None or node.recovery is None:
         return False
     view = step.group(group)
     known = view.preflight(node, step.now)

@@ -89,7 +89,7 @@ def write(step: Step, view: GroupView, record: OwnershipRecord) -> None:
     """Ask for a compare-and-set against the revision we know."""
     assert view.writing is None, "one write per group at a time"
     assert record.epoch >= view.record.epoch, "epochs only rise"
-    record = replace(record, event=step.first_owed())
+    record = replace(record, event=step.mint())
     view = replace(view, record=step.group(view.group).record)
     step.set_group(replace(view, writing=record, in_flight=True, writing_since=step.now))
     step.do(Write(record, view.revision))

@@ -64,7 +64,7 @@ def on_checked(step: Step, checked: DevicesChecked) -> None:
     known = replace(known, asking_until=0.0, answered_at=step.now, answers=tuple(answers))
     said_on = {one.device for one in checked.answers} - {one.device for one in answers}
     on = tuple(one for one in known.lied if one in said_on)
-    if on and step.state.rules_of_0_5:
+    if on:
         known = replace(known, lied=tuple(one for one in known.lied if one not in on))
         step.do(StoreDistrust(checked.node, on=on))
     _keep(step, checked.node, known)
@@ -72,7 +72,7 @@ def on_checked(step: Step, checked: DevicesChecked) -> None:
 
 def on_contradicted(step: Step, proof: FencedOff) -> None:
     """The node was heard after these devices had said off."""
-    if proof.devices and step.state.rules_of_0_5:
+    if proof.devices:
         step.do(StoreDistrust(proof.node, off=tuple(proof.devices)))
         on_distrusted(step, proof.node, tuple(proof.devices))
 
@@ -101,7 +101,7 @@ def on_new_devices(step: Step, node: str) -> None:
         return
     if known.alarm is not None:
         _signal(step, step.node(node), "", known.alarm)
-    _keep(step, node, DeviceCheck(due=step.now, lied=_kept(step.state, known)))
+    _keep(step, node, DeviceCheck(due=step.now, lied=known.lied))
 
 
 def untrusted(state: State, proof: FencedOff) -> bool:
@@ -131,7 +131,7 @@ def status_signals(state: State, view: NodeView) -> list[SignalSummary]:
 
 
 def _is_guest(state: State, view: NodeView) -> bool:
-    """By the node's own word too, which no journal of an earlier version has."""
+    """Return whether the node reports a hypervisor, and has a fence device for guests."""
     devices = state.cluster.nodes[view.node].fence
     virtual = view.recovery is not None and bool(view.recovery.virtual)
     return virtual and any(map(hypervisor_agents.worth, devices))
@@ -159,15 +159,14 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
         _keep(step, view.node, replace(known, answered_at=0.0, answers=(), due=step.now + AGAIN))
         return
     off = tuple(one.device for one in known.answers if one.outcome == "off")
-    kept = _kept(step.state, known)
-    if off and step.state.rules_of_0_5:
+    if off:
         step.do(StoreDistrust(view.node, off=off))
     problem = "; ".join(
         f"{one.device} reports {view.node} as off, but that node is alive: is it this node's plug?"
         f"{_ELSEWHERE if _is_guest(step.state, view) else ''}"
         if one.outcome == "off"
         else f"{one.device} would not fence {view.node} from {step.state.place}: {one.detail}"
-        f"{_STILL if one.device in kept else ''}"
+        f"{_STILL if one.device in known.lied else ''}"
         for one in known.answers
     )
     alarm = known.alarm
@@ -175,14 +174,9 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
         alarm = _signal(step, view, problem, alarm)
     # If the devices changed after the question, the next one is due already.
     due = known.due if known.due <= step.now else step.now + (AGAIN if problem else EVERY)
-    lied = (*(one for one in kept if one not in off), *off)
+    lied = (*(one for one in known.lied if one not in off), *off)
     judged = DeviceCheck(due=due, lied=lied, problem=problem, alarm=alarm if problem else None)
     _keep(step, view.node, replace(judged, boot=known.boot))
-
-
-def _kept(state: State, known: DeviceCheck) -> tuple[str, ...]:
-    """The devices that stay distrusted. Earlier versions judged by the last check alone."""
-    return known.lied if state.rules_of_0_5 else ()
 
 
 def _keep(step: Step, node: str, known: DeviceCheck) -> None:

@@ -178,7 +178,7 @@ def on_rescues_checked(step: Step, lasts: float) -> None:
 
 
 def knows_of_no_rescue(state: State, now: float) -> bool:
-    """True in the journal of an earlier version, too."""
+    """Return whether the last search for a rescue is still valid, or none is needed."""
     return state.may_lead_until is UNSET or now < state.may_lead_until
 
 

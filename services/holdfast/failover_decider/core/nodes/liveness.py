@@ -164,7 +164,7 @@ def _judged(step: Step, view: NodeView) -> NodeView:
     if fine != (view.well_since > 0):
         view = replace(view, well_since=step.now if fine else 0.0)
         step.set_node(view)
-    sound = step.state.diagnosed is not None and layers.sound(step.state, view, step.now)
+    sound = layers.sound(step.state, view, step.now)
     if sound != (view.sound_since > 0):
         view = replace(view, sound_since=step.now if sound else 0.0)
         step.set_node(view)

@@ -26,7 +26,7 @@ def on_vote(step: Step, vote: Vote) -> None:
         state, voters_heard={**state.voters_heard, vote.voter: step.now}, silent_voters=silent
     )
     # A voter without memory refuses, and does not count yet.
-    has_notice = vote.granted or Code.NO_MEMORY.applies(vote.code, vote.reason)
+    has_notice = vote.granted or vote.code == Code.NO_MEMORY
     codes = state.notice_codes or {}
     if has_notice and (vote.code or "") != codes.get(vote.voter, ""):
         step.state = replace(step.state, notice_codes={**codes, vote.voter: vote.code or ""})

@@ -79,7 +79,7 @@ def choose(
         return Choice(None, rejected)
     ranked = sorted(eligible, key=lambda name: (name != wanted, *map(bool, eligible[name])))
     best: str | None = ranked[0]
-    if best != wanted and state.rules_of_1_1 and group in entangled(state.cluster):
+    if best != wanted and group in entangled(state.cluster):
         planned = plan(state, now, {group: _ranks(state, group, fit)})
         node = planned.pop(group, None)
         best = node if node is None or node in eligible else best
@@ -288,7 +288,7 @@ def _drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
 
 
 def _grave_drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
-    diagnose = state.diagnosed is not None and layers.any_failed(view)
+    diagnose = layers.any_failed(view)
     failing = layers.failing(layers.signals_for(state, view, group)) if diagnose else None
     mark = marked(state, "quarantine", Scope.NODE, view.node)
     quarantine = [f"it is in quarantine: {mark.reason}"] if mark else []

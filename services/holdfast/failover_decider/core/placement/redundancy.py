@@ -70,15 +70,14 @@ def _homeless(state: State, lost: list[str], now: float) -> dict[str, str]:
         nodes=state.nodes | {node: NodeView(node) for node in lost},
         groups=state.groups | ownerless,
     )
-    if state.rules_of_1_1:
-        planned = plan(without, now, {name: able(without, name, now) for name in theirs})
-        moved = {
-            name: placed_on(without.groups[name], node)
-            for name, node in planned.items()
-            if without.groups[name].record.owner is None
-        }
-        without = replace(without, groups=without.groups | moved)
-        theirs = [name for name in theirs if name not in planned]
+    planned = plan(without, now, {name: able(without, name, now) for name in theirs})
+    moved = {
+        name: placed_on(without.groups[name], node)
+        for name, node in planned.items()
+        if without.groups[name].record.owner is None
+    }
+    without = replace(without, groups=without.groups | moved)
+    theirs = [name for name in theirs if name not in planned]
     found = {}
     for name in theirs:
         choice = choose(without, name, now, [])

@@ -42,12 +42,7 @@ def objection(state: State, own: ClusterFile, new: ClusterFile) -> str:
 
     `own` is the file in use, with everything in it.
     """
-    found = [
-        f"{node.node} runs an earlier version, which cannot load it: upgrade it first"
-        for node in state.nodes.values()
-        if node.recovery is not None and not node.recovery.follows
-    ]
-    found += [f"{one.key} {one.problem}: {one.cure}" for one in fixed(own, new)]
+    found = [f"{one.key} {one.problem}: {one.cure}" for one in fixed(own, new)]
     found += [f"{one.problem}: {one.cure}" for one in refused(new, own)]
     found += [
         f"group {view.group} may still be running, and would be left unmanaged: run `holdfast "

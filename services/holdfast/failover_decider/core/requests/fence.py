@@ -111,4 +111,4 @@ def _votes(step: Step, view: NodeView) -> bool:
     """Return whether the silent node's voter answers. A newcomer's voter would prove nothing."""
     state, heard = step.state, step.state.voters_heard.get(view.node)
     recent = heard is not None and step.now - heard < state.timing.leader_ttl
-    return bool(state.rules_of_2_0) and recent and view.newcomer is None
+    return recent and view.newcomer is None

@@ -134,7 +134,7 @@ def _accepted(state: State, group: str, target: str) -> Precaution | None:
     """The failing layer of a switchover's target: no precaution undoes the operator's choice."""
     node = state.nodes[target]
     failing = layers.failing(layers.signals_for(state, node, group))
-    if failing is None or node.boot is None or state.diagnosed is None:
+    if failing is None or node.boot is None:
         return None
     return Precaution(boot=node.boot, signal=failing.signal.event)
 

@@ -77,7 +77,7 @@ def find(state: State, view: GroupView, target: str, *, offline: bool = False) -
 
 def _of_group(state: State, view: GroupView, target: str, *, offline: bool) -> Iterator[Blocker]:
     source = view.record.owner
-    if not state.rules_of_2_0 or source is None or source == target or not _serves(state, view):
+    if source is None or source == target or not _serves(state, view):
         return
     owner, migrates = state.nodes[source], live.is_live(state, view.group) and not offline
     yield from _against_leaving(state, view.group, owner, migrates=migrates)
@@ -105,7 +105,7 @@ def home_with_data(state: State, view: GroupView) -> str | None:
 
 def _home_of_stopped(state: State, view: GroupView) -> NodeView | None:
     """Return the last node of a group that was stopped on purpose, if it may return there."""
-    home, stopped = view.record.home or "", state.rules_of_2_0 and view.record.ordered_down
+    home, stopped = view.record.home or "", view.record.ordered_down
     return state.nodes[home] if stopped and home in state.cluster.groups[view.group].nodes else None
 
 

@@ -84,7 +84,7 @@ def of_outage(state: State, view: GroupView) -> str:
     if named := named_by_recovery(report):
         return named
     incident = report.incident if report is not None else None
-    own = (state.diagnosed or {}).values()
+    own = state.diagnosed.values()
     return next((one.cause for one in own if one.incident == incident), "")
 
 
@@ -113,7 +113,7 @@ def _of_a_volume(state: State, view: GroupView, signal: SignalSummary) -> CauseD
 
 
 def _of_a_failure(state: State, view: GroupView, report: GroupReport, after: Cause) -> Diagnosis:
-    """Recovery names no cause if it is of an earlier version, or cannot tell what runs."""
+    """Diagnose a failure for which recovery names no cause, as when it cannot tell what runs."""
     owner = owner_of(state, view)
     reason = report.reason or f"recovery reports {view.group} as {report.state}"
     entity = group_entity(view.group)

@@ -102,7 +102,7 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
         )
     proven = suspicion.proof_cause is not None
     kind, choice = onward(state, view, now)
-    waited_until = _proven_at(owner, suspicion, now) if state.books_fence_wait else suspicion.raised
+    waited_until = _proven_at(owner, suspicion, now)
     return Decision(
         rule=Rule.OWNER_PROVEN_DEAD if proven else Rule.OWNER_SILENT_PAST_TTL,
         kind=kind,

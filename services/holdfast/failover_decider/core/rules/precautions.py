@@ -60,7 +60,7 @@ def pending(state: State, view: GroupView, now: float) -> bool:
 
 def finding(state: State, view: GroupView, now: float) -> Diagnosis | None:
     """What speaks for moving an active group, whether or not the response is to move it."""
-    if state.diagnosed is None or not layers.any_failed(owner_of(state, view)):
+    if not layers.any_failed(owner_of(state, view)):
         return None
     owner, report = owner_of(state, view), current_report(state, view, now)
     if report is None or report.state != "active" or report.unmanaged:
@@ -88,7 +88,7 @@ def has_lasted(state: State, view: GroupView, found: Diagnosis) -> bool:
     owner = owner_of(state, view)
     if found.response is Response.MOVE_IF_LASTING:
         slow = [one for one in layers.signals_for(state, owner, view.group) if one.slow]
-        if max(_age(owner, one) for one in slow) < _neighbour_lasts(state):
+        if max(_age(owner, one) for one in slow) < state.cluster.monitor.neighbour_lasts():
             return False
     return any(_age(owner, one) >= _wait(state, view, found, one) for one in found.evidence)
 
@@ -128,10 +128,9 @@ def _judge(state: State, view: GroupView, now: float) -> Verdict | _Later:
     if choice.target is None:
         text = shortened(f"{found.text[:400]}; no other host is better: {choice.reasons()}")
         if any(_rehearsal_failed(state, view, other) for other in choice.alternatives):
-            force = " --force" if state.rules_of_2_0 else ""
             text = (
                 f"{text[:700]}. Correct that node and repeat `holdfast rehearse {view.group}`; "
-                f"`holdfast switchover {view.group}{force}` moves the group anyway"
+                f"`holdfast switchover {view.group} --force` moves the group anyway"
             )
         return Refusal(Rule.NO_SOUND_HOST, _as_said_before(view, text), after, evidence)
     sound_since = state.nodes[choice.target].sound_since
@@ -155,12 +154,6 @@ def _wait(state: State, view: GroupView, found: Diagnosis, signal: SignalSummary
     return max([LASTS, *(volumes.probe_round(volume) for _, volume in shared)])
 
 
-def _neighbour_lasts(state: State) -> float:
-    """The journal of an earlier version replays with that version's default."""
-    limits = state.cluster.monitor
-    return limits.neighbour_lasts() if state.rules_of_0_5 else limits.neighbour_move_after or 300.0
-
-
 def _age(node: NodeView, signal: SignalSummary) -> float:
     return node.clock - signal.since
 
@@ -176,10 +169,7 @@ def _moves_with_another(state: State, view: GroupView, now: float) -> bool:
 
 
 def _another_goes_first(state: State, now: float) -> bool:
-    """Whether any switchover is under way, or may be: a new leader's records can lag.
-
-    The kind of the move counts, since a leader of an earlier version stores no `precaution`.
-    """
+    """Whether any switchover is under way, or may be: a new leader's records can lag."""
     if now - state.leading_since < NEW_LEADER_WAITS:
         return True
     for view in state.groups.values():

@@ -109,7 +109,7 @@ def extra_time_over(state: State, view: GroupView, now: float) -> bool:
     """
     resources = state.cluster.groups[view.group].resources.values()
     allowed = sum(one.start_timeout + min(one.stop_timeout, LEFTOVERS_STOP) for one in resources)
-    if state.rules_of_1_1 and any(isinstance(one, OcfResource) for one in resources):
+    if any(isinstance(one, OcfResource) for one in resources):
         # Only recovery knows what its agents advertise, and its estimate includes that.
         filed = sum(one.start_timeout + one.stop_timeout for one in resources)
         allowed += max(0.0, view.takes - filed)

@@ -58,8 +58,7 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Cause
     """A group that never ran must leave every loss as bearable as it was."""
     if state.cluster.cluster.admission != "enforce":
         return None
-    if state.rules_of_1_1:
-        state = _without_copies(state, group)
+    state = _without_copies(state, group)
     # What is being stored counts: two new groups of one moment must fit together.
     before = {
         name: replace(view, record=view.writing or view.record, writing=None)
@@ -141,7 +140,7 @@ def _may_find_better(state: State, group: str, target: str) -> bool:
 
 def _against_the_file(state: State, group: str, target: str) -> bool:
     """Return whether the group would go elsewhere if every node and copy had appeared."""
-    if not state.rules_of_1_1 or group not in entangled(state.cluster):
+    if group not in entangled(state.cluster):
         return False
     return capacity.place(state.cluster, constraints.layout(state).heading)[group] != target
 

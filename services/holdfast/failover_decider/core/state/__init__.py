@@ -138,18 +138,8 @@ class State(msgspec.Struct, frozen=True):
     """The number of the one that `cluster` is; 0: none was applied, it is the place's own file."""
     configured_at: float = 0.0
     """When it was taken over."""
-    diagnosed: dict[str, Diagnosed] | None = None
-    """The last diagnoses, by node, group and cause. None: in the journal of an earlier version."""
-    books_fence_wait: bool | msgspec.UnsetType = msgspec.UNSET
-    """Unset in the journal of an earlier version, which booked the wait for a proof as `decide`."""
-    rules_of_0_5: bool | msgspec.UnsetType = msgspec.UNSET
-    """Unset in the journal of an earlier version, which replays without the rules added in 0.5."""
-    rules_of_0_9: bool | msgspec.UnsetType = msgspec.UNSET
-    """Likewise."""
-    rules_of_1_1: bool | msgspec.UnsetType = msgspec.UNSET
-    """Unset in the journal of an earlier version, which placed each group by itself."""
-    rules_of_2_0: bool | msgspec.UnsetType = msgspec.UNSET
-    """Unset in the journal of an earlier version, which replays without the rules added in 2.0."""
+    diagnosed: dict[str, Diagnosed] = msgspec.field(default_factory=dict)
+    """The last diagnoses, by node, group and cause."""
     may_lead_until: float | msgspec.UnsetType = msgspec.UNSET
     """The end of the last finding that no silent host has rescued a group."""
     not_rescued: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -187,10 +177,4 @@ def initial(
         nodes={name: NodeView(name) for name in cluster.nodes},
         groups={name: GroupView(name, OwnershipRecord(group=name)) for name in cluster.groups},
         configuration=configuration,
-        diagnosed={},
-        books_fence_wait=True,
-        rules_of_0_5=True,
-        rules_of_0_9=True,
-        rules_of_1_1=True,
-        rules_of_2_0=True,
     )

@@ -146,7 +146,7 @@ class FootprintTracker:
         self.follow(known, WHILE_RUNNING, pause=WHILE_STARTING)
 
     def resume(self, known: ResourceState) -> None:
-        """Go on from the journal. An earlier version stored no footprint: it is traced anew."""
+        """Go on from the journal. A footprint that is not stored is traced anew."""
         stored = self._journal.load_footprint(self._name)
         if stored is not None and (stored.boot, stored.token) == (self._current.boot, known.token):
             self._current = self._stored = stored

@@ -8,7 +8,6 @@ from holdfast.clock import monotonic
 from holdfast.events import Draft, EventData
 from holdfast.events.fields import group_entity
 from holdfast.events.rehearsals import RehearsalFinished, RehearsalStarted
-from holdfast.events.signatures import RequestProof
 from holdfast.ids import uuid7
 from holdfast.recovery.behaviour import is_service
 from holdfast.recovery.core import rehearsals as rules
@@ -111,10 +110,7 @@ class Rehearsals:
             actor.readiness.rehearsed(standing)
 
     async def serve(self, request: RehearseRequest | FollowRequest) -> Progress | Refused:
-        """Reply to an operator. The gate has put the proof in, if it has verified a signature."""
-        if not isinstance(request.proof, RequestProof):
-            # Some clusters accept unsigned requests, which any decider's key can send.
-            return Refused(reason="a rehearsal takes an operator's signature: use `holdfast`")
+        """Reply to an operator's request that the gate has verified."""
         if isinstance(request, FollowRequest):
             return await self._follow(request)
         if self._rt.stopping.is_set():

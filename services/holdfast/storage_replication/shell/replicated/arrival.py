@@ -62,8 +62,7 @@ class Arrivals:
 
     async def discard(self, only: Arrival | None = None) -> None:
         """Close that export, or any, of the connected data path. Raises DataPathFailed."""
-        client, state = self._supervisor.client, self._supervisor.state
-        if client is not None and (state is None or state.version >= arrivals.FIRST_VERSION):
+        if (client := self._supervisor.client) is not None:
             await client.order(lambda number: Discard(id=number, only=only), within=ORDER_WITHIN)
         if only is None:
             self._waiting = self.lost = ""

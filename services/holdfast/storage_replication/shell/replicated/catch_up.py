@@ -132,9 +132,6 @@ class CatchUp:
             self._unanswered += 1
             return
         self._unanswered = 0
-        if not state.version:
-            self._supervisor.replace_earlier = True
-            return
         async with self._lock:
             if self._due():
                 self._attempts, self._since = self._attempts + 1, clock.monotonic()

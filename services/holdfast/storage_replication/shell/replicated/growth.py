@@ -43,10 +43,6 @@ class Growth:
         self._ordered = 0
         """The size of an order that the data path may still be working on; 0: none."""
         self._cause: Cause | None = None
-        self._size_at_start = size_in_bytes(copy.config.size)
-        self.unreported = False
-        """The volume has grown to the size with which this service was started, and no `volume
-        resize` has been told so: the procedure of earlier versions runs that after the restart."""
 
     @property
     def problem(self) -> str:
@@ -114,4 +110,4 @@ class Growth:
             within=CHANGE_WITHIN,
             owes=lambda _, after: set_changed(after, node, "resized", node, self._cause),
         )
-        self._cause, self.unreported = None, size == self._size_at_start
+        self._cause = None

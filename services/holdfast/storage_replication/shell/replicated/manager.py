@@ -278,11 +278,10 @@ class ReplicatedVolumes:
             agent.distant.shown(pulse(copy, record, state, problem, now, creation.blank)),
             differs=differs,
             differs_from=differs_from,
-            undoes_repairs=state is not None and state.version > 0,
+            undoes_repairs=state is not None,
             filled=filesystem.filled,
             attached_by=filesystem.attached_by,
             not_grown=(agent.growth.problem or filesystem.problem)[:500],
-            earlier_tls=agent.supervisor.earlier_tls,
             export_lost=agent.arrivals.lost or UNSET,
             never_member=outside and not os.path.exists(copy.folder / INSTANCE),
         )

@@ -168,14 +168,13 @@ async def _resize(agent: Agent) -> str:
             place=place,
             cure="every copy needs room for the new size; the volume then grows by itself",
         )
-    if served(agent)[2].size == record.size and not agent.growth.unreported:
+    if served(agent)[2].size == record.size:
         problem = f"there is nothing to grow: it has the {wanted} bytes of the configuration in use"
         raise ChangeRefused(
             Coded(problem, Code.NOTHING_TO_GROW),
             place=place,
             cure="raise `size` with `holdfast config edit`, which also grows it",
         )
-    agent.growth.unreported = False
     return f"it has grown to {wanted} bytes"
 
 

@@ -49,6 +49,10 @@ Receive = Callable[[State | Ask | DataPathEvent], None]
 _STARTING = "its data path is being started"
 
 
+class OutdatedDataPath(HoldfastError):
+    """Ends the service, and leaves the data path serving its clients."""
+
+
 class Process:
     """A child. `ended` is set when it has ended and is reaped."""
 
@@ -143,8 +147,10 @@ class Supervisor:
         self.problem = _STARTING
         """Why there is none; empty: there is one."""
         self.ready = asyncio.Event()
-        self.replace_earlier = False
-        """A data path of an earlier version is replaced even while it follows no primary."""
+        self._outdated = False
+        """The connected data path has a lower VERSION. Nothing that it says is passed on."""
+        self._heard = asyncio.Event()
+        """It is ready, or outdated."""
         self._recorded = asyncio.Event()
         self._lacks_record = False
         self._failures = RestartSchedule()
@@ -172,6 +178,8 @@ class Supervisor:
             except (OSError, TimeoutError) as error:
                 why = f"its data path cannot be started: {str(error) or 'no answer'}"
                 self.problem = self._copy.of_a_removed_volume() + why
+            except OutdatedDataPath:
+                raise
             except HoldfastError as error:
                 self.problem = error.problem
             # One that says nothing may take long to be given up: that is no good time.
@@ -219,6 +227,7 @@ class Supervisor:
                 await hearing
             self.client = self.state = self._admitted = None
             self.ready.clear()
+            self._heard.clear()
         return await self._after(client.pid, unfit)
 
     async def _attend(self, hearing: asyncio.Task[None], pid: int) -> str:
@@ -226,13 +235,20 @@ class Supervisor:
 
         Returns why it must be ended, and another started; empty: it has ended by itself.
         """
-        ready = asyncio.create_task(self.ready.wait())
+        ready = asyncio.create_task(self._heard.wait())
         try:
             await asyncio.wait(
                 {ready, hearing}, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
             )
         finally:
             ready.cancel()
+        if self._outdated:
+            raise OutdatedDataPath(
+                f"its data path (process {pid}) was started by a version before 1.1.0",
+                place=f"volume {self._copy.volume}",
+                cure="start the services of 1.1.0 on this machine again, switch the volume's "
+                "group over once, wait until all copies are in sync, and then upgrade",
+            )
         if not self.ready.is_set():
             return "" if hearing.done() else f"it hung for {START_TIMEOUT:g} s"
         self._admit()
@@ -247,7 +263,7 @@ class Supervisor:
                 return f"it hung for {BUSY_LIMIT:g} s"
             record = self._record_store.record(self._copy.volume)
             unfit = self._failures.due(self.state, record, self._copy.node, monotonic())
-            if unfit := unfit or self._elsewhere() or self._outdated():
+            if unfit := unfit or self._elsewhere():
                 return unfit
             self._admit()
             await asyncio.wait({hearing}, timeout=POLL_INTERVAL)
@@ -256,29 +272,9 @@ class Supervisor:
     def _admit(self) -> None:
         """Tell the data path whose certificates count, if that has changed."""
         wanted = self._copy.admitted(self._record_store.record(self._copy.volume))
-        if self.client and self.state and self.state.admits and wanted != self._admitted:
+        if self.client and self.state and wanted != self._admitted:
             self.client.send(wanted)
             self._admitted = wanted
-
-    @property
-    def earlier_tls(self) -> bool:
-        """Whether a data path of an earlier version runs, which accepts revoked certificates."""
-        return self.state is not None and not self.state.admits and self._copy.tls
-
-    def _outdated(self) -> str:
-        """Why a replica is replaced after an upgrade; empty: it is not.
-
-        Only one that follows a primary or is needed for a resync, so that no promotion is delayed.
-        """
-        state = self.state
-        if state is None or state.version >= VERSION or state.leads:
-            return ""
-        if state.resyncing or state.going_back is not None:
-            return ""
-        if not (state.connected or self.replace_earlier):
-            return ""
-        risk = " which accepts revoked certificates," if self.earlier_tls else ""
-        return f"it was of an earlier version,{risk}"
 
     def _elsewhere(self) -> str:
         """Why one that serves nobody is where the cluster file says no more; empty: it is not."""
@@ -381,9 +377,14 @@ class Supervisor:
 
     def _on_message(self, message: State | Ask | DataPathEvent) -> None:
         self._messages += 1
+        if self._outdated or (isinstance(message, State) and message.version < VERSION):
+            self._outdated = True
+            self._heard.set()
+            return
         if isinstance(message, State):
             self.state = message
             if self._last_message_at is None:
                 self._last_message_at = monotonic()
             self.ready.set()
+            self._heard.set()
         self._receive(message)

@@ -127,11 +127,6 @@ class Verification:
         if alone or named not in ("", self._node, *state.streaming):
             who = "no other copy is" if named in ("", self._node) else f"{named} is not"
             raise self._refused(f"{who} in sync", "wait: `holdfast volume status --wait`")
-        if job.repair is not None and not state.version:
-            raise self._refused(
-                "its data path is of an earlier version, whose repair cannot be undone",
-                "move or restart its group, which replaces that data path",
-            )
         if job.repair is not None and differences.repairing(record) not in ("", self._node):
             raise self._refused(
                 f"a repair on {differences.repairing(record)} was interrupted",

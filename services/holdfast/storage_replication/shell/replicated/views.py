@@ -9,7 +9,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import ViewDone, ViewOrder
-from holdfast.storage_replication.control.views import VIEWS_SINCE, Step
+from holdfast.storage_replication.control.views import Step
 from holdfast.storage_replication.core.transitions import ChangeRefused, require_restored
 from holdfast.storage_replication.core.views import refusal
 from holdfast.storage_replication.shell.replicated.agent import Agent
@@ -81,14 +81,6 @@ class Views:
         if (agent := self._agents.get(volume)) is None:
             problem = f'{self._node} has no copy of a volume of that name with driver "replicated"'
             raise NoView(volume, problem, "see `holdfast volume status`", transient=False)
-        state = agent.supervisor.state
-        if state is not None and state.version < VIEWS_SINCE:
-            problem = f"its data path on {self._node} is of an earlier version"
-            if state.leads:
-                cure = "use a standby, or move the group once: then the data path is replaced"
-                raise NoView(volume, problem, cure, transient=False)
-            agent.supervisor.replace_earlier = True
-            raise NoView(volume, problem, "try again: it is being replaced")
         return agent
 
 
@@ -151,7 +143,7 @@ async def _confirm(agent: Agent, epoch: int, *, alone: bool) -> None:
 async def _order(agent: Agent, view: str, step: Step, **fields: Any) -> ViewDone:
     """Raises NoView."""
     client, state = agent.supervisor.client, agent.supervisor.state
-    if client is None or state is None or state.version < VIEWS_SINCE:
+    if client is None or state is None:
         raise NoView(agent.volume, "its data path has ended", "try again")
     try:
         done = await client.order(

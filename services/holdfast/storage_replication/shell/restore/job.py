@@ -30,8 +30,6 @@ from holdfast.volumes import Restoring, VolumeRecord
 from holdfast.wire.restores import RestoreReply, RestoreVolumes
 
 IMAGE_SOCKET = "image.sock"
-PRIVATE_SOCKET_SINCE = 2
-"""The version of the data path."""
 CONNECT_WITHIN = 30.0
 REPORTED_WITHIN = 30.0
 CHANGE_WITHIN = 30.0
@@ -125,9 +123,7 @@ class Job:
         pieces = self._kept() if self._listener is None else await _accept(self._listener, stack)
         for agent in self._agents:
             await stack.enter_async_context(agent.reserved())
-            agent.supervisor.replace_earlier = True
-            earlier = "its data path is of an earlier version, and is not replaced during a resync"
-            await _reported(agent, lambda state: state.version >= PRIVATE_SOCKET_SINCE, earlier)
+            await _reported(agent, lambda _: True, "its data path does not run")
         epochs = [await self._mark(index) for index in range(len(self._agents))]
         clients = []
         for agent, epoch in zip(self._agents, epochs, strict=True):

@@ -98,10 +98,7 @@ class Exports:
     async def _suitable(self, group: str) -> list[str]:
         """The live nodes that can export the group, in the same order on each."""
         rt = self._rt
-        copies = {
-            node: [one for one in pulses if one.keeps_mark]  # earlier versions have no views
-            for node, pulses in (await self._cuts.owners.heard_copies()).items()
-        } | {rt.place: self._cuts.pulses()}
+        copies = await self._cuts.owners.heard_copies() | {rt.place: self._cuts.pulses()}
         return ranked({node: fitness(rt.cluster, group, one) for node, one in copies.items()})
 
     def _failed(self, group: str, reason: str) -> None:

@@ -1,7 +1,6 @@
 """A volume as a FUSE file, for a kernel without nbd, and for users who are not root.
 
-The data path serves the file itself. nbdfuse does that for a view, and for the data path of an
-earlier version, which runs on through an upgrade.
+The data path serves the file itself. nbdfuse does that for a view.
 """
 
 import contextlib

@@ -48,12 +48,6 @@ def served_size(path: str, export: str) -> int | None:
     return size
 
 
-def grows_online(path: str, export: str) -> bool:
-    """Whether the data path lets connected clients use new space; one that an earlier version
-    started does not. Raises OSError."""
-    return served_size(path, export + nbd.OPEN_ENDED) is not None
-
-
 def device_size(device: str) -> int:
     """Bytes. Raises OSError."""
     with open(device, "rb", buffering=0) as opened:
