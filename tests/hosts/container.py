@@ -268,7 +268,14 @@ def workbench(folder: Path) -> Iterator[DebianContainer]:
         host.share_checkout()
         host.boot()
         host.does("systemctl is-system-running --wait")
+        host.run("systemctl stop console-getty")  # at its end, it would hang up the console
         yield host
+
+
+def python_service(arguments: str, options: str = "--wait --pipe") -> str:
+    """Return the command that runs this checkout's Python on a workbench, outside of any login."""
+    service = f"systemd-run --quiet {options} --working-directory={ROOT}"
+    return f"{service} {sys.executable} {arguments}"
 
 
 def _new_cgroup(name: str) -> Path:

@@ -46,6 +46,7 @@ printf '[Service]\\nExecStart=/bin/sleep infinity\\n' >database.service
 printf '[Unit]\\nDescription=libvirt\\n' >virt-guest-shutdown.target
 printf '[Unit]\\nDescription=resource-agents\\n' >resource-agents-deps.target
 systemctl daemon-reload
+systemctl stop remote-fs.target
 service() { name=$1; shift; systemd-run -q --unit $name "$@" sh /run/told $name; }
 scope() { name=$1; shift; systemd-run -q --scope --unit $name "$@" sh /run/told $name & }
 service storage -p Before=resource-agents-deps.target -p KillMode=mixed

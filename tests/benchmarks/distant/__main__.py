@@ -14,9 +14,9 @@ from statistics import median
 
 from tests.benchmarks.machine import facts
 from tests.system.apps import software
-from tests.system.apps.disasters import GROUP, Disasters
-from tests.system.apps.distant_link import MBIT, ROUND_TRIP_MS, behind_link
 from tests.system.apps.site import opened
+from tests.system.disasters.disasters import GROUP, Disasters
+from tests.system.disasters.distant_link import MBIT, ROUND_TRIP_MS, behind_link
 
 SECONDS, SCALE, FLAP = 12, 10, 3.0
 WITHOUT = "no distant copy"

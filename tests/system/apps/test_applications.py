@@ -46,6 +46,7 @@ def sites(tmp_path_factory):
         yield made
 
 
+@pytest.mark.draw(2)
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_no_promised_write_is_lost(name, sites):
     result = results.Result()

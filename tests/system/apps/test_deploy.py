@@ -12,7 +12,7 @@ from tests.support.builds import NEXT, put_archive
 from tests.support.web_service import PASSWORD
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
 GROUP = """
 [groups.work]  # the author's comment
 nodes = ["alpha", "beta"]

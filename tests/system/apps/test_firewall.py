@@ -11,7 +11,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 
 RULES = """nft -f - <<'END'
 flush ruleset

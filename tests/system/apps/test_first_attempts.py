@@ -11,7 +11,7 @@ from tests.system.apps import manual
 from tests.system.apps.scenario import prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(4)]
 SERVICES = tomllib.loads(Path(__file__).with_name("first_attempts.toml").read_text())
 
 
@@ -77,6 +77,7 @@ def give_back(site, unit, group):
         host.run(removals[host.name])
 
 
+@pytest.mark.draw(6)
 @pytest.mark.parametrize("unit", SERVICES)
 def test_a_service_moves_with_all_its_data(unit, site):
     install(site, unit)

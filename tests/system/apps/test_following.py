@@ -14,7 +14,7 @@ from tests.hosts.network import LAN
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 ADDRESS = f"10.9.{LAN}.10"
 OWN_VALUES = {"10.0.0.": f"10.9.{LAN}."}
 CONFIGURE = """

@@ -12,7 +12,7 @@ import pytest
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 LIVE, CONFIGURATION = "/etc/letsencrypt/live/shop.example.org", "/etc/haproxy/haproxy.cfg"
 SYNC = "holdfast group sync haproxy --yes"
 AUTHORITY = """

@@ -1,4 +1,4 @@
-"""Heavy, harmless days: `make suite NAME=heavy`."""
+"""Heavy, harmless days: `make apps ONLY=heavy_days`."""
 
 import os
 
@@ -10,7 +10,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario, prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(7200), pytest.mark.part(4)]
 SCALE = float(os.environ.get("HEAVY_SCALE", "1"))
 
 

@@ -5,7 +5,7 @@ import pytest
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.part(1)]
 
 UNCHANGED = "! ls -d /etc/holdfast /var/lib/holdfast* /usr/local/bin/* 2>/dev/null | grep ."
 NO_PYTHON = "! ls /usr/bin/python* 2>/dev/null"

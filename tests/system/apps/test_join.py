@@ -7,7 +7,7 @@ import pytest
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
 INIT = (
     "holdfast init --node alpha=10.9.0.1 --node beta=10.9.0.2 --witness witness=10.9.0.3 "
     "--lease-only"

@@ -15,7 +15,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.part(1)]
 UNIT, GROUP = f"postgresql@{POSTGRESQL}-main", f"postgresql-{POSTGRESQL}-main"
 DATA, CONF = f"/var/lib/postgresql/{POSTGRESQL}/main", f"/etc/postgresql/{POSTGRESQL}/main"
 ADDRESS = "10.9.0.10"

@@ -9,7 +9,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario, prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(3)]
 UPLOAD = (
     """echo '<?php file_put_contents("/srv/$_GET[to]/letter", "dear");' >/var/www/html/up.php"""
 )

@@ -1,4 +1,4 @@
-"""What people and packages do to protected services: `make suite NAME=week`.
+"""What people and packages do to protected services: `make apps ONLY=ordinary_week`.
 
 Each service's tests run in the order of this file, and the first of them protects it.
 """
@@ -14,7 +14,7 @@ from tests.system.apps.site import opened
 from tests.system.apps.sweep import chat
 from tests.system.apps.week import CERTIFY, Week
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 REINSTALL = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --reinstall"
 RUNNER = "mediawiki-jobrunner"
 WIKI_UNITS = f"apache2 mariadb {RUNNER}"

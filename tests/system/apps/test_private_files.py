@@ -7,7 +7,7 @@ import pytest
 from tests.system.apps.scenario import prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 DATA, ORIGINALS = "/var/lib/shop", "/var/lib/holdfast-originals"
 TOOLS = ("e2fsprogs", "fuse3", "libnbd-bin", "rsync")
 INSTALL = f"""mkdir {DATA}; echo 42 >{DATA}/orders

@@ -7,7 +7,7 @@ import pytest
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
 ADDRESS, LAN = "10.9.0.10", 0
 RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
 WALL, NO_WALL = f"ip rule add {RULE}", f"ip rule del {RULE}"

@@ -17,7 +17,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario, prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600), pytest.mark.part(3)]
 ROUNDS = int(os.environ.get("REHEARSALS", "2"))
 # A rehearsal must leave these as they were.
 TRACES = """
@@ -87,6 +87,7 @@ def test_a_sound_standby_passes_every_time(name, site, serving):
             assert service.reply in rehearse(site, service, code=0)
 
 
+@pytest.mark.draw(4)
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_that_try_misses_fails_with_its_cause(name, site, serving):
     mistake = MISTAKES[name]

@@ -18,7 +18,7 @@ from tests.system.apps.scenario import Scenario, prepare
 from tests.system.apps.site import opened
 from tests.system.apps.test_rehearsals import ROUNDS
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600), pytest.mark.part(3)]
 TRACES = """
 docker ps --all --format '{{.Names}} {{.State}}' | sort
 docker volume ls --quiet; docker network ls --quiet; docker images --quiet

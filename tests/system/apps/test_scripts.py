@@ -5,7 +5,7 @@ import pytest
 from tests.support import commands
 from tests.system.apps.site import OBSERVER, opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.part(3)]
 
 
 def changes(site, line):

@@ -1,4 +1,4 @@
-"""`healthy` stays true after a fault of something that is not in use: `make suite NAME=silent`."""
+"""`healthy` stays true after a fault of something that is not in use: `make apps ONLY=silent`."""
 
 import sys
 
@@ -22,6 +22,7 @@ def sweep(site):
         yield Sweep(site, messages)
 
 
+@pytest.mark.draw(5)
 @pytest.mark.parametrize("row", ROWS)
 def test_a_fault_is_reported_or_survived(row, site, sweep, tmp_path):
     try:

@@ -10,7 +10,7 @@ from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario, prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(3)]
 UNIT = f"postgresql@{POSTGRESQL}-main.service"
 DROP_INS = f"/etc/systemd/system/{UNIT}.d"
 AS_A_NEW_HOST = f"""

@@ -5,7 +5,7 @@ import pytest
 from tests.system.apps.scenario import prepare
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(2)]
 SITE = """
 mkdir -p /var/www/shop/public; echo open >/var/www/shop/public/index.html
 sed -i s,/var/www/html,/var/www/shop/public, /etc/apache2/sites-available/000-default.conf

@@ -1,15 +1,13 @@
 """Units under a real systemd, on a machine of its own."""
 
-import os
-import sys
 from pathlib import Path
 
 import pytest
 
-from tests.hosts.container import workbench
+from tests.hosts.container import python_service, workbench
 
 pytestmark = [pytest.mark.chaos, pytest.mark.timeout(1800)]
-PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
+PYTEST = "-m pytest -q -p no:cacheprovider --tb=short"
 
 
 @pytest.mark.parametrize(
@@ -24,4 +22,4 @@ PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short"
 )
 def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> None:
     with workbench(tmp_path) as alpha:
-        alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/support/guest/{tests}", within=500)
+        alpha.run(python_service(f"{PYTEST} tests/support/guest/{tests}"), within=500)

@@ -1,12 +1,10 @@
 """A slow boot and a reboot under a real systemd, with the shipped units."""
 
 import re
-import sys
 
 import pytest
 
-from tests.hosts.container import workbench
-from tests.support.documents import ROOT
+from tests.hosts.container import python_service, workbench
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.chaos, pytest.mark.timeout(1800)]
@@ -22,10 +20,8 @@ async def test_a_reboot_stops_the_groups_in_order_and_says_so(tmp_path):
 
     with workbench(tmp_path) as alpha:
         # It plays the other places: no shutdown stops it, and it is ordered against no unit.
-        alpha.run(
-            f"systemd-run -p DefaultDependencies=no -p WorkingDirectory={ROOT} "
-            f"-p StandardOutput=file:/dev/console {sys.executable} -m tests.support.shutdown_guest"
-        )
+        options = "-p DefaultDependencies=no -p StandardOutput=file:/dev/console"
+        alpha.run(python_service("-m tests.support.shutdown_guest", options))
         await until(
             lambda: re.search(r"guest: heard|(?s:Traceback.*\n\S*Error)", console()), within=300
         )

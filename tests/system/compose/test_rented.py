@@ -9,7 +9,7 @@ from tests.hosts.network import OBSERVER
 from tests.support import hetzner
 from tests.support.compose_site import PLACES, compose_site, derived
 from tests.support.containers import docker
-from tests.system.apps.light_witness import THIS, attended
+from tests.system.guide.light_witness import THIS, attended
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800), pytest.mark.part(2)]
 

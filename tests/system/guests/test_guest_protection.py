@@ -1,4 +1,4 @@
-"""`holdfast protect` and `unprotect` of running guests: `make apps ONLY=guest_protection`.
+"""`holdfast protect` and `unprotect` of running guests: `make guests ONLY=guest_protection`.
 
 The tests of one guest build on each other.
 """

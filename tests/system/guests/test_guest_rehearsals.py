@@ -1,4 +1,4 @@
-"""`holdfast rehearse` of virtual machines: `make apps ONLY=guest_rehearsals REHEARSALS=20`."""
+"""`holdfast rehearse` of virtual machines: `make guests ONLY=guest_rehearsals REHEARSALS=20`."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""Live migration of a real guest: `make apps ONLY=live_migration MIGRATIONS=50`."""
+"""Live migration of a real guest: `make guests ONLY=live_migration MIGRATIONS=50`."""
 
 import contextlib
 import json

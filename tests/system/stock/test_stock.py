@@ -8,9 +8,9 @@ from tests.system.stock import image
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(5400)]
 COMMAND = (
-    f"cd /{image.LIBRARY}/tests/system/stock && python3 -m pytest -v --tb=short "
+    f"/{image.RUNTIME}/bin/python -m pytest -v --tb=short -o pythonpath=/root "
     "--import-mode=importlib --asyncio-mode=auto "
-    "-o asyncio_default_fixture_loop_scope=function inside.py"
+    "-o asyncio_default_fixture_loop_scope=function tests/system/stock/inside.py"
 )
 
 

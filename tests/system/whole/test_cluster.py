@@ -108,6 +108,7 @@ def test_the_volume_is_on_the_kernels_nbd_driver_and_survives_signals(cluster):
     cluster.write_under_signals()
 
 
+@pytest.mark.part(2)
 def test_status_finds_the_services_port_closed_on_the_standby(cluster):
     with cluster.undisturbed("a closed port"):
         cluster.standby.run(firewall.closing(5432))
@@ -116,6 +117,7 @@ def test_status_finds_the_services_port_closed_on_the_standby(cluster):
         cluster.healthy()
 
 
+@pytest.mark.part(2)
 def test_a_switchover_and_a_rehearsal(cluster):
     with cluster.step("switchover"):
         cluster.type(f"holdfast switchover {GROUP}")
@@ -133,6 +135,7 @@ def test_the_owner_loses_its_power(cluster):
     cluster.bring_back(cluster.standby)
 
 
+@pytest.mark.part(1)
 def test_the_owner_reboots(cluster):
     with cluster.step("reboot"):
         cluster.owner.shut_down(within=300)
@@ -141,6 +144,7 @@ def test_the_owner_reboots(cluster):
     assert "database system was shut down at" in cluster.database_log().rpartition("starting P")[2]
 
 
+@pytest.mark.part(2)
 def test_a_blackout(cluster):
     site = cluster.site
     with cluster.step("blackout"):
@@ -149,6 +153,7 @@ def test_a_blackout(cluster):
         cluster.healthy()
 
 
+@pytest.mark.part(2)
 def test_the_volume_grows_while_it_is_in_use(cluster):
     def size():
         return int(cluster.owner.run(f"findmnt -nbo size {cluster.mount()[1]}"))
@@ -160,6 +165,7 @@ def test_the_volume_grows_while_it_is_in_use(cluster):
         cluster.site.until("the file system has grown", lambda: size() > before + (900 << 20))
 
 
+@pytest.mark.part(2)
 def test_a_snapshot_brings_a_dropped_table_back(cluster):
     cluster.sql("create table precious as select generate_series(1, 1000) n")
     with cluster.undisturbed("snapshot"):
@@ -173,6 +179,7 @@ def test_a_snapshot_brings_a_dropped_table_back(cluster):
     cluster.type(f"holdfast volume snapshot delete {GROUP} before")
 
 
+@pytest.mark.part(3)
 @pytest.mark.parametrize("program", LOADS)
 def test_the_volume_bears_what_the_plain_disk_bears(cluster, program):
     def run_in(folder):
@@ -189,6 +196,7 @@ def test_the_volume_bears_what_the_plain_disk_bears(cluster, program):
     cluster.type(f"holdfast volume verify {GROUP} --wait")
 
 
+@pytest.mark.part(3)
 def test_the_owner_runs_out_of_memory(cluster):
     """Programs take memory until the kernel kills one of them. Pulses can be late before that."""
     with cluster.undisturbed("memory pressure", may_stall=True):
@@ -196,6 +204,7 @@ def test_the_owner_runs_out_of_memory(cluster):
     assert "Out of memory: Killed process" in cluster.owner.console
 
 
+@pytest.mark.part(3)
 def test_no_commit_is_lost_if_memory_runs_out_while_the_volume_has_a_backlog(cluster):
     """The host may stall and be fenced, as docs/volumes.md says."""
     owner, folder = cluster.owner, cluster.mount()[1]
@@ -210,6 +219,7 @@ def test_no_commit_is_lost_if_memory_runs_out_while_the_volume_has_a_backlog(clu
     cluster.owner.run(f"rm -f {folder}/large")
 
 
+@pytest.mark.part(2)
 @pytest.mark.parametrize("part", DEATHS)
 def test_dead_storage_is_named_and_mounted_again(cluster, part):
     before, owner = len(cluster.events()), cluster.owner
@@ -225,6 +235,7 @@ def test_dead_storage_is_named_and_mounted_again(cluster, part):
     assert "kernel-nbd" not in cluster.site.holdfast("status")
 
 
+@pytest.mark.part(3)
 def test_replace_cures_a_damaged_record_of_the_witness(cluster):
     site, cure = cluster.site, "holdfast replace witness"
     with cluster.undisturbed("a damaged record"):
@@ -236,6 +247,7 @@ def test_replace_cures_a_damaged_record_of_the_witness(cluster):
         cluster.healthy()
 
 
+@pytest.mark.part(2)
 def test_a_paused_owner_is_destroyed_by_fence_virsh(cluster):
     site = cluster.site
     with (
@@ -261,6 +273,7 @@ def watched(installed):
     installed.configure(change)
 
 
+@pytest.mark.part(1)
 def test_a_frozen_owner_is_reset_by_its_watchdog(cluster, watched):
     frozen, before = cluster.owner, cluster.owner.restarts
     with cluster.step("freeze"):
@@ -272,6 +285,7 @@ def test_a_frozen_owner_is_reset_by_its_watchdog(cluster, watched):
     cluster.bring_back(frozen)
 
 
+@pytest.mark.part(3)
 def test_an_owner_that_was_paused_despite_never_paused_wakes_but_commits_nothing(cluster, watched):
     """The group runs twice, as the manual warns. A client of the old owner gets no promise."""
     old = cluster.owner
@@ -292,6 +306,7 @@ def test_an_owner_that_was_paused_despite_never_paused_wakes_but_commits_nothing
     cluster.bring_back(old)
 
 
+@pytest.mark.part(2)
 def test_unprotect_leaves_a_database_that_survives_a_reboot(cluster):
     with cluster.step("unprotect"):
         cluster.client.address = cluster.owner.address()

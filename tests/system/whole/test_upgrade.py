@@ -12,6 +12,7 @@ pytestmark = [
     pytest.mark.apps,
     pytest.mark.timeout(3600),
     pytest.mark.skipif(not WHOLE, reason="needs WHOLE=trixie or WHOLE=bookworm"),
+    pytest.mark.part(1),
 ]
 
 

@@ -17,7 +17,7 @@ from tests.support.documents import (
     links,
     mismatch,
 )
-from tests.system.apps.test_guide import BEFORE, EXIT_CODES
+from tests.system.guide.test_guide import BEFORE, EXIT_CODES
 
 GUIDE = [DOCS / "concepts.md", TOUR, *ON_HOSTS]
 SAID = """\

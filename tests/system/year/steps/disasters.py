@@ -4,7 +4,7 @@ import itertools
 import time
 
 from holdfast.timing import PROFILES
-from tests.system.apps import advice
+from tests.system.disasters import advice
 from tests.system.year.drawing import Arguments
 from tests.system.year.model import HOSTS, THIRD, UNITS, VOTERS, WITNESS, Model
 from tests.system.year.site import WITHIN, Site

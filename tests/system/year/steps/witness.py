@@ -3,7 +3,7 @@
 import shlex
 
 from holdfast.console.deploy.machine import RELEASES
-from tests.system.apps.light_witness import USER, attended
+from tests.system.guide.light_witness import USER, attended
 from tests.system.year.model import WITNESS
 from tests.system.year.site import Site
 from tests.system.year.table import each, step

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 
 from holdfast.errors import Repair
 from tests.hosts import power
-from tests.system.apps.disasters import GROUP, UNIT
 from tests.system.apps.sweep import FUNCTIONS, ROWS
+from tests.system.disasters.disasters import GROUP, UNIT
 
 MOST_COMMANDS = 5
 REPORTED_WITHIN, HEALS_WITHIN, PASSES_WITHIN, STEADY_FOR = 45.0, 30.0, 10.0, 6.0

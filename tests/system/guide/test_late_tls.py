@@ -6,7 +6,7 @@ from tests.support import builds
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
 
 GROUPS = """
 [groups.web]

@@ -8,8 +8,8 @@ import pytest
 from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from tests.hosts import images
-from tests.system.apps.light_witness import NEXT, SECRET, THIS, USER, Owner, Pair, equip, orders
 from tests.system.apps.site import opened
+from tests.system.guide.light_witness import NEXT, SECRET, THIS, USER, Owner, Pair, equip, orders
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
 
@@ -28,6 +28,7 @@ def _checks(pair: Pair, arguments: str = "") -> str:
     return " ".join(pair.holdfast(f"doctor {arguments}", code=None).split())
 
 
+@pytest.mark.part(2)
 def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
     with opened(tmp_path) as site:
         owner = Owner(site)
@@ -89,6 +90,7 @@ def test_a_users_service_is_started_renewed_and_replaced(tmp_path):
         assert "not allowed because" not in site.witness.journal()
 
 
+@pytest.mark.part(3)
 def test_two_clusters_share_a_machine(tmp_path):
     with opened(tmp_path, "gamma", "delta") as site:
         owner = Owner(site)
@@ -137,6 +139,7 @@ def test_two_clusters_share_a_machine(tmp_path):
         assert shop.group() == before[0]
 
 
+@pytest.mark.part(4)
 def test_an_ordinary_witness_becomes_light_and_hands_over(tmp_path):
     with opened(tmp_path) as site:
         owner = Owner(site)
@@ -165,6 +168,7 @@ def test_an_ordinary_witness_becomes_light_and_hands_over(tmp_path):
         assert shop.group() == before
 
 
+@pytest.mark.part(4)
 def test_a_rebuild_leaves_it_out_until_it_is_replaced(tmp_path):
     with opened(tmp_path) as site:
         owner = Owner(site)

@@ -7,10 +7,10 @@ import pytest
 from tests.support import builds
 from tests.support.builds import PREVIOUS, THIS
 from tests.system.apps import manual
-from tests.system.apps.light_witness import USER, Owner, Pair, orders
 from tests.system.apps.site import opened
+from tests.system.guide.light_witness import USER, Owner, Pair, orders
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
 WORKLOAD = "grep -las '^/bin/sleep.86400' /proc/[0-9]*/cmdline"
 SERVICES = "systemctl show -P MainPID holdfast-bus 'holdfast@*' | grep -v '^0*$'"
 

@@ -15,8 +15,11 @@ from tests.hosts.container import DebianContainer
 from tests.hosts.network import LAN, OBSERVER
 from tests.support.collector import Collector
 from tests.support.debian import SUITE
-from tests.system.apps import advice, software
-from tests.system.apps.disasters import (
+from tests.system.apps import software
+from tests.system.apps.site import opened
+from tests.system.apps.sweep import CHAT_PORT, chat
+from tests.system.disasters import advice
+from tests.system.disasters.disasters import (
     ADDRESS,
     DISTANT_ADDRESS,
     GROUP,
@@ -25,9 +28,7 @@ from tests.system.apps.disasters import (
     Disasters,
     command,
 )
-from tests.system.apps.distant_link import behind_link
-from tests.system.apps.site import opened
-from tests.system.apps.sweep import CHAT_PORT, chat
+from tests.system.disasters.distant_link import behind_link
 
 pytestmark = [
     pytest.mark.apps,
@@ -35,10 +36,7 @@ pytestmark = [
     pytest.mark.skipif(SUITE != "bookworm", reason="the manual's hosts have Debian 12"),
 ]
 
-FIRST_SEED, SEEDS = (
-    int(os.environ.get("ADVICE_SEED", "1")),
-    int(os.environ.get("ADVICE_SEEDS", "3")),
-)
+FIRST_SEED, SEEDS = int(os.environ.get("SEED") or 1), int(os.environ.get("N") or 1)
 COPY = f"/var/lib/holdfast-volumes/{GROUP}.raw"
 REPLACE = "holdfast replace {} --state /root/shop --yes"
 CHAT = f"http://{OBSERVER}:{CHAT_PORT}"
@@ -89,6 +87,7 @@ def interrupted(place, line):
         assert seconds < 200, said
 
 
+@pytest.mark.part(1)
 def test_alpha_is_lost_and_there_is_a_backup(shop):
     alpha, beta = shop.alpha, shop.beta
     lose_alpha(shop)
@@ -107,6 +106,7 @@ def test_alpha_is_lost_and_there_is_a_backup(shop):
     shop.serves()
 
 
+@pytest.mark.part(2)
 def test_alpha_is_lost_with_all_keys(shop):
     alpha, beta = shop.alpha, shop.beta
     lose_alpha(shop)
@@ -119,6 +119,7 @@ def test_alpha_is_lost_with_all_keys(shop):
     shop.redundant(beta, alpha)
 
 
+@pytest.mark.part(3)
 def test_after_a_rebuild_an_old_backup_is_named_and_a_host_needs_no_package(shop):
     beta, gamma = shop.beta, shop.gamma
     lose_alpha(shop)
@@ -134,6 +135,7 @@ def test_after_a_rebuild_an_old_backup_is_named_and_a_host_needs_no_package(shop
     shop.serves()
 
 
+@pytest.mark.part(1)
 def test_alpha_and_the_witness_are_lost(shop):
     alpha, beta, witness = shop.cluster
     code, said = beta.does(f"holdfast rescue {GROUP} --yes")
@@ -165,6 +167,7 @@ def test_alpha_and_the_witness_are_lost(shop):
     assert "beta has rebuilt the cluster" in shop.status(witness)["wrong"][0]
 
 
+@pytest.mark.part(2)
 def test_old_machines_that_served_unaware_are_taken_back(shop):
     alpha, beta, witness = shop.cluster
     shop.destroy(alpha, witness)
@@ -184,6 +187,7 @@ def test_old_machines_that_served_unaware_are_taken_back(shop):
     shop.redundant(beta, alpha)
 
 
+@pytest.mark.part(3)
 def test_a_rebuild_fails_and_then_has_two_of_three_voters(shop):
     alpha, beta, witness = shop.cluster
     shop.destroy(alpha, witness)
@@ -206,6 +210,7 @@ def test_a_rebuild_fails_and_then_has_two_of_three_voters(shop):
     shop.redundant(*((beta, alpha) if shop.starts(beta) else (alpha, beta)))
 
 
+@pytest.mark.part(4)
 def test_a_rebuild_without_the_other_host_which_returns_later(shop):
     alpha, beta, witness = shop.cluster
     shop.destroy(alpha, witness)
@@ -220,6 +225,7 @@ def test_a_rebuild_without_the_other_host_which_returns_later(shop):
     shop.redundant(beta, alpha)
 
 
+@pytest.mark.part(4)
 def test_a_rebuild_names_the_package_and_the_channel_that_are_missing(shop):
     alpha, beta, witness = shop.cluster
     write_url = f"mkdir -p /root/shop/channels.d; echo {CHAT} >/root/shop/channels.d/slack"
@@ -239,6 +245,7 @@ def test_a_rebuild_names_the_package_and_the_channel_that_are_missing(shop):
         shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(3)
 def test_a_mistaken_rescue_shows_both_sides_and_keeps_the_chosen_one(shop):
     alpha, beta, _ = shop.cluster
     with chat() as messages:
@@ -275,6 +282,7 @@ def notices_of(host):
     return (host.files / "var/lib/holdfast/notifier/troubles.json").read_text()
 
 
+@pytest.mark.part(4)
 def test_the_main_site_is_switched_off_for_planned_work(shop):
     alpha, beta, witness, gamma, client = *shop.cluster, shop.gamma, shop.client
     begin, end = (command("second-site.md", f"holdfast maintenance {one}") for one in ("on", "off"))
@@ -308,6 +316,7 @@ def test_the_main_site_is_switched_off_for_planned_work(shop):
     shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(4)
 def test_holdfast_is_broken_everywhere(shop):
     alpha, beta, _ = shop.cluster
     units = "holdfast-bus holdfast@{failover_decider,recovery,storage_replication,monitor}"
@@ -323,6 +332,7 @@ def test_holdfast_is_broken_everywhere(shop):
     shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(3)
 def test_two_bus_stores_are_lost(shop):
     alpha, beta, witness = shop.cluster
     shop.site.on_each(lambda one: one.run(LOSE_STORE), [beta, witness])
@@ -331,6 +341,7 @@ def test_two_bus_stores_are_lost(shop):
     shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(2)
 def test_an_address_changes(shop):
     alpha, beta, _ = shop.cluster
     beta.run("sed -i /Address=/s,.2/,.7/, /etc/systemd/network/lan.network; networkctl reload")
@@ -340,6 +351,7 @@ def test_an_address_changes(shop):
     shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(1)
 def test_a_disk_a_store_and_the_witness_are_lost_in_turn(shop):
     alpha, beta, witness = shop.cluster
     assert "gets a fresh copy" not in alpha.run(REPLACE.format("beta"))
@@ -355,6 +367,7 @@ def test_a_disk_a_store_and_the_witness_are_lost_in_turn(shop):
     shop.redundant(alpha, beta)
 
 
+@pytest.mark.part(3)
 def test_a_new_witness_lacks_the_certificate_of_the_page(shop):
     alpha, beta, witness = shop.cluster
     copy = "cat /etc/holdfast/secrets/server.{pem,key} >/etc/page.pem"
@@ -371,6 +384,7 @@ def test_a_new_witness_lacks_the_certificate_of_the_page(shop):
     shop.healthy(alpha)
 
 
+@pytest.mark.part(4)
 def test_a_restart_that_grows_nothing_is_no_success(shop):
     shop.alpha.run("""mv /usr/sbin/resize2fs /root
         holdfast config show | sed s/3GiB/4GiB/ >new.toml""")
@@ -380,6 +394,7 @@ def test_a_restart_that_grows_nothing_is_no_success(shop):
     shop.serves()
 
 
+@pytest.mark.part(1)
 def test_the_commands_are_interrupted(shop):
     alpha, beta, witness = shop.cluster
     shop.destroy(alpha, witness)
@@ -393,6 +408,7 @@ def test_the_commands_are_interrupted(shop):
     shop.redundant(beta, alpha)
 
 
+@pytest.mark.part(2)
 def test_the_main_site_is_lost(shop):
     alpha, beta, gamma, client = shop.alpha, shop.beta, shop.gamma, shop.client
     shop.boot("blank", gamma)

@@ -1,0 +1,1 @@
+"""Hosts, keys and sites that are lost for good."""

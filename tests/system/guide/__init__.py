@@ -1,0 +1,1 @@
+"""The guide, light witnesses and upgrades on Debian containers."""
