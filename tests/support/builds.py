@@ -1,6 +1,7 @@
 """The software of test sites: this checkout's archive, a later version's, and 1.1.0's wheels."""
 
 import hashlib
+import os
 import shutil
 import tempfile
 from dataclasses import dataclass
@@ -54,9 +55,9 @@ def put_archive(folder: Path, release: str = THIS) -> Path:
 def _next_archive() -> Path:
     with tempfile.TemporaryDirectory() as room:
         for name in run("git", "ls-files", "-co", "--exclude-standard", ":!tests").splitlines():
-            if (ROOT / name).exists():
+            if os.path.lexists(ROOT / name):
                 Path(room, name).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(ROOT / name, Path(room, name))
+                shutil.copy(ROOT / name, Path(room, name), follow_symlinks=False)
         text = (ROOT / "pyproject.toml").read_text()
         Path(room, "pyproject.toml").write_text(text.replace(f'"{THIS}"', f'"{NEXT}"', 1))
         return runtime.archive(checkout=Path(room))

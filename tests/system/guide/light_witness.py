@@ -69,7 +69,6 @@ class Owner:
             machine.run(f"useradd --create-home --shell /bin/bash {USER}")
             machine.run(f"cp -r .ssh ~{USER}; chown -R {USER} ~{USER}/.ssh")
             site.await_archives()
-            put_archive(site.folder / "next", NEXT)
             if saved:
                 machine.install("--no-install-recommends", "docker.io")
                 saved.result()

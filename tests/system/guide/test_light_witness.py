@@ -8,6 +8,7 @@ import pytest
 from holdfast.config.light_witness import LightWitness
 from holdfast.config.load import load
 from tests.hosts import images
+from tests.support.builds import put_archive
 from tests.system.apps.site import opened
 from tests.system.guide.light_witness import NEXT, SECRET, THIS, USER, Owner, Pair, equip, orders
 
@@ -121,6 +122,7 @@ def test_two_clusters_share_a_machine(tmp_path):
         site.until("restarted", lambda: len({*owner.processes("blog")} - {*own}) == 3)
         blog.fail_over()
         before = before[0], blog.group()
+        put_archive(site.folder / "next", NEXT)
         (upgrade,) = blog.attended("upgrade next")
         assert upgrade == start.replace(THIS, NEXT)
         assert owner.processes("shop") == others

@@ -12,6 +12,7 @@ import signal
 import tempfile
 from pathlib import Path
 
+from holdfast.console.deploy import releases
 from holdfast.console.deploy.engine import (
     STATE_VOLUME,
     Container,
@@ -98,7 +99,8 @@ def pull(image: str) -> None:
 
 
 def prune() -> None:
-    """Delete what only a rollout needs. Old images are the operator's."""
+    """Delete what only a rollout needs, and old releases. Old images are the operator's."""
+    releases.prune()
     shutil.rmtree(CACHE, ignore_errors=True)
 
 

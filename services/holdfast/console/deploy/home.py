@@ -246,22 +246,19 @@ def _named_after_cluster() -> Path | None:
 def exclusive(keys: Path) -> Iterator[None]:
     """Keep other commands from changing a key folder meanwhile. Raises HoldfastError."""
     with ExitStack() as stack:
-        # Earlier versions lock the operator's key, which a rotation replaces.
-        for path in (keys, credentials.seed_file(keys, OPERATOR)):
-            try:
-                with suppress(FileNotFoundError):
-                    lock = os.open(path, os.O_RDONLY)
-                    stack.callback(os.close, lock)
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                problem = "another command is changing this cluster"
-                cure = "wait until it has finished"
-                raise HoldfastError(problem, place=str(keys), cure=cure) from None
-            except OSError as error:
-                # NFS locks only what is open for writing, which a folder never is.
-                if error.errno != errno.EBADF:
-                    cure = "run this as the owner of the folder"
-                    raise HoldfastError(str(error), place=str(keys), cure=cure) from error
+        try:
+            with suppress(FileNotFoundError):
+                lock = os.open(keys, os.O_RDONLY)
+                stack.callback(os.close, lock)
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            problem, cure = "another command is changing this cluster", "wait until it has finished"
+            raise HoldfastError(problem, place=str(keys), cure=cure) from None
+        except OSError as error:
+            # NFS locks only what is open for writing, which a folder never is.
+            if error.errno != errno.EBADF:
+                cure = "run this as the owner of the folder"
+                raise HoldfastError(str(error), place=str(keys), cure=cure) from error
         yield
 
 

@@ -53,14 +53,14 @@ async def planned(
     before = settings(old)
     changed = any(key in before for key in differing(before, settings(new)))
     if not changed and not same(old, new):
-        return Planned()  # an earlier version, which does not reply, can load this
+        return Planned()  # every place loads this without a restart
     living = [name for name in new.places() if heard(status, new, name)]
     replies = await configurations.ask_places(bus, {*living, *new.witnesses})
     problems = [
         Problem(
             key=f"place {name}",
-            problem="its decider does not reply, or runs a version that cannot change settings",
-            cure="start it, or run `holdfast upgrade` first",
+            problem="its decider does not reply",
+            cure="start it",
         )
         for name in living
         if changed and name not in replies
