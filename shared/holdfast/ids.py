@@ -12,7 +12,10 @@ Mint = Callable[[], str]
 
 
 def uuid7() -> str:
-    """A UUIDv7 (RFC 9562): 48 bits of Unix milliseconds, then random bits."""
+    """Return a UUIDv7 (RFC 9562): 48 bits of Unix milliseconds, then random bits.
+
+    `uuid.uuid7` would keep a time in the future after the clock was set back, which `moment` reads.
+    """
     milliseconds = time.time_ns() // 1_000_000
     value = (milliseconds & (1 << 48) - 1) << 80 | secrets.randbits(80)
     value = value & ~(0xF << 76) | 0x7 << 76

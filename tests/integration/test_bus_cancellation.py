@@ -1,4 +1,4 @@
-"""A cancellation that meets an answer of the bus is not lost in Python 3.11's wait_for."""
+"""A cancellation that meets an answer of the bus is not lost."""
 
 import asyncio
 import time

@@ -308,13 +308,13 @@ def test_a_namespace_is_reached_after_its_last_member(
 
 
 def test_a_search_survives_the_signal_that_ends_the_members_of_a_namespace(monkeypatch):
-    enter = mounts.enter_namespace
+    enter = os.setns
 
-    def enter_and_be_signalled(descriptor):
-        enter(descriptor)
+    def enter_and_be_signalled(descriptor, kind):
+        enter(descriptor, kind)
         os.kill(os.getpid(), signal.SIGTERM)
 
-    monkeypatch.setattr(mounts, "enter_namespace", enter_and_be_signalled)
+    monkeypatch.setattr(os, "setns", enter_and_be_signalled)
     with holding("namespace_by_descriptor", "/") as keeper:
         assert any(keeper.pid in one.pids for one in namespaces.find(descriptors=True)[1:])
 

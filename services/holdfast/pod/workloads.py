@@ -19,7 +19,6 @@ import subprocess
 from pathlib import Path
 
 from holdfast.local import image, pidfds
-from holdfast.local.mounts import enter_namespace
 from holdfast.pod import protocol
 
 AT_ONCE = 8
@@ -102,7 +101,7 @@ def _become_peer(connection: socket.socket) -> None:
     groups = (process / "status").read_bytes().partition(b"\nGroups:")[2].partition(b"\n")[0]
     folder = os.readlink(process / "cwd")
     with (process / "ns/mnt").open("rb") as namespace:
-        enter_namespace(namespace.fileno())
+        os.setns(namespace, os.CLONE_NEWNS)
     os.setgroups([int(one) for one in groups.split()])
     os.setgid(group)
     os.setuid(user)

@@ -40,7 +40,7 @@ from holdfast.rescue.runtime import Standalone, log_event
 from holdfast.timing import LONGEST_TTL, backoff
 from holdfast.wire import Order, SignalSummary, WatchedResource
 from holdfast.workloads.deadman import DeadMan
-from holdfast.workloads.launcher import forbid_vfork
+from holdfast.workloads.launcher import forbid_posix_spawn
 
 POLL = 0.25
 FIRST_PAUSE, LONGEST_PAUSE = 5.0, 120.0
@@ -52,7 +52,7 @@ _log = logging.getLogger("holdfast.recovery")
 
 async def main(rt: Standalone) -> None:
     """Until the service is stopped. The groups stop only with the machine (I10)."""
-    forbid_vfork()
+    forbid_posix_spawn()
     await times.learn(rt.cluster, rt.place)
     await RescuedHost(rt).run()
 

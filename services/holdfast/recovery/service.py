@@ -61,7 +61,7 @@ from holdfast.wire.logs import LogsRequest
 from holdfast.wire.message import Message
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
 from holdfast.workloads.deadman import DeadMan
-from holdfast.workloads.launcher import forbid_vfork
+from holdfast.workloads.launcher import forbid_posix_spawn
 
 LOST = "no majority of voters renewed the lease in time, or it was taken away"
 _log = logging.getLogger("holdfast.recovery")
@@ -79,7 +79,7 @@ async def main(rt: Runtime) -> None:
             place="--place",
             cure="run recovery on nodes only; a witness runs nothing",
         )
-    forbid_vfork()
+    forbid_posix_spawn()
     if (watchdog := rt.cluster.nodes[rt.place].watchdog) is not None:
         await asyncio.to_thread(watchdog_driver.restore, Path(watchdog.device), rt.state)
     recovery = Recovery(rt)

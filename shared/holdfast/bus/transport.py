@@ -93,8 +93,6 @@ class AbortingTransport(Transport):
 
     def writelines(self, payload: list[bytes]) -> None:
         """Several at once."""
-        # On a lost connection, the `writelines` of Python 3.12 and early 3.13 raises TypeError, or
-        # leaves the descriptor registered: the next socket with that number then gets no events.
         self.write(b"".join(payload))
 
     async def drain(self) -> None:

@@ -5,7 +5,6 @@ looked at again: a blank that only a person takes for one then counts as such.
 """
 
 import re
-import sys
 import tomllib
 import zlib
 from pathlib import Path
@@ -46,8 +45,8 @@ class TomlFile:
         self._text, self._saved = decoded_loosely(raw, place)
         self._locations: Locations | None = None
         self.tree = self._tree()
-        # Every place reads this file with its own Python, and only 3.15 and later read TOML 1.1.
-        if sys.version_info >= (3, 15) and (newer := self._where().newer):
+        # Machines that still run 1.1.0 read this file too, with a Python that lacks TOML 1.1.
+        if newer := self._where().newer:
             raise NotToml(newer)
 
     @property

@@ -1,8 +1,7 @@
 """Tells "it is not there" from "it cannot be read".
 
 Only the first may count towards a stop. A lack of descriptors or memory says nothing of the object.
-pathlib does not tell them apart: `Path.glob` hides all errors since Python 3.12, and `Path.exists`
-since 3.14.
+pathlib does not tell them apart: `Path.glob` and `Path.exists` hide all errors.
 """
 
 import contextlib

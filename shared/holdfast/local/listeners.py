@@ -11,8 +11,10 @@ from typing import NamedTuple
 from holdfast.local import pidfds
 
 ANY = ("0.0.0.0", "::")
-_DESTINATION = ((socket.IPPROTO_IP, 8), (socket.IPPROTO_IP, 20))
-"""IP_PKTINFO and IP_RECVORIGDSTADDR, which Python 3.11 has no names for."""
+_DESTINATION = (
+    (socket.IPPROTO_IP, socket.IP_PKTINFO),
+    (socket.IPPROTO_IP, socket.IP_RECVORIGDSTADDR),
+)
 _DESTINATION_6 = ((socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO), (socket.IPPROTO_IPV6, 74))
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 

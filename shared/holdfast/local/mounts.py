@@ -9,7 +9,6 @@ from pathlib import Path
 from holdfast.local import image
 
 OWN, HOST = Path("/proc/self/mountinfo"), Path("/proc/1/mountinfo")
-NEW_NAMESPACE = 0x00020000
 NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph")
 OF_VOLUMES = ("/dev/nbd", "/dev/loop", "/dev/drbd", "/dev/holdfast/")
 """How the source of a mount begins that may lie on a volume."""
@@ -56,14 +55,6 @@ def host_table() -> Path:
     except OSError:
         return OWN
     return HOST
-
-
-def enter_namespace(descriptor: int) -> None:
-    """Have the mounts of another namespace. Only for a process with one thread. Raises OSError."""
-    import ctypes  # not at the top: few who read mounts need it
-
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, NEW_NAMESPACE):
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def parse(text: str) -> list[Mount]:

@@ -40,8 +40,7 @@ async def until_stopped(
 async def end(*tasks: asyncio.Task[Any]) -> None:
     """Cancel tasks until they have ended.
 
-    Once may not do: a cancellation that meets the end of what asyncio.wait_for waits for is lost
-    in Python 3.11, and a loop that tries to connect then goes on trying.
+    Once may not be enough, because nats-py swallows a cancellation in several places.
     """
     pending = set(tasks)
     for _ in range(CANCEL_TRIES):
@@ -55,7 +54,7 @@ async def end(*tasks: asyncio.Task[Any]) -> None:
 
 @contextlib.contextmanager
 def cancellable() -> Iterator[None]:
-    """Raise a cancellation that was lost inside: in a library's asyncio.wait_for, see `end`.
+    """Raise a cancellation that a library has swallowed inside the block.
 
     Ctrl-C, a task group and asyncio.timeout each cancel only once.
     """

@@ -10,7 +10,7 @@ def verifying(*, cafile: str | None = None, cadata: str | None = None) -> ssl.SS
     The result is the same on every version of Python. Blocks. Raises OSError.
     """
     context = ssl.create_default_context(cafile=cafile, cadata=cadata)
-    # Python 3.13 demands extensions that Proxmox's authority and `openssl req -x509` leave out.
+    # Python demands extensions that Proxmox's authority and `openssl req -x509` leave out.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the file may hold no root
     return context
@@ -19,7 +19,7 @@ def verifying(*, cafile: str | None = None, cadata: str | None = None) -> ssl.SS
 def relax_urllib3() -> None:
     """Make libraries that send with urllib3 accept the same authorities, in this whole process.
 
-    urllib3 follows Python 3.13, and neither Apprise nor the OTLP exporters take a context.
+    urllib3 follows Python, and neither Apprise nor the OTLP exporters take a context.
     """
     from urllib3.util import ssl_
 

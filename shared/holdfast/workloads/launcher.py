@@ -35,14 +35,13 @@ HANGS = "an earlier action of it hangs while it opens its log or forks"
 LATE = "the lease is about to end: nothing is started any more"
 
 
-def forbid_vfork() -> None:
-    """Make this process start every program by `fork`, which costs more.
+def forbid_posix_spawn() -> None:
+    """Make this process start programs without posix_spawn.
 
-    With vfork the interpreter stands still, all its threads with it, until the program is executed;
-    from storage that hangs, for ever. The dead man's thread cannot allow that.
+    With posix_spawn, all threads stand still until the program is executed, which from storage
+    that hangs is never. The thread that enforces the lease must keep running.
     """
-    # Python 3.14 ignores the first, and lets other threads run; its posix_spawn does not.
-    subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False  # type: ignore[misc]
+    subprocess._USE_POSIX_SPAWN = False  # type: ignore[misc]
 
 
 @dataclass(eq=False)

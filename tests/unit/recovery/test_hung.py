@@ -17,7 +17,7 @@ from holdfast.kinds.process.kind import ProcessKind
 from holdfast.recovery.core.messages import RunAction, Spawned
 from holdfast.recovery.core.state import ResourceState, Verb
 from holdfast.workloads.deadman import DeadMan
-from holdfast.workloads.launcher import forbid_vfork
+from holdfast.workloads.launcher import forbid_posix_spawn
 from tests.support.recovery_hung import hung_log, hung_program
 from tests.support.waiting import until
 
@@ -32,9 +32,8 @@ PATIENT = 60.0
 @pytest.fixture(autouse=True)
 def as_in_recovery(monkeypatch):
     """Only here: it would slow down every later start of a program by this large process."""
-    for name in ("_USE_VFORK", "_USE_POSIX_SPAWN"):
-        monkeypatch.setattr(subprocess, name, getattr(subprocess, name, False), raising=False)
-    forbid_vfork()
+    monkeypatch.setattr(subprocess, "_USE_POSIX_SPAWN", subprocess._USE_POSIX_SPAWN)
+    forbid_posix_spawn()
 
 
 def armed() -> DeadMan:

@@ -5,8 +5,6 @@ change, and a change is an event. A series is one probe on one entity. `state` N
 nothing has counted yet: after a start, and for a new instance.
 """
 
-from types import MappingProxyType
-
 import msgspec
 
 from holdfast.codes import Code
@@ -44,7 +42,7 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     """Everything the monitor knows: by entity, then by probe."""
 
     observer: str
-    entities: MappingProxyType[str, MappingProxyType[str, Series]] = MappingProxyType({})
+    entities: frozendict[str, frozendict[str, Series]] = frozendict()
 
 
 def observe(
@@ -52,7 +50,7 @@ def observe(
 ) -> tuple[State, tuple[Draft, ...]]:
     """Take one observation in. Returns the new state and the change it made, if any."""
     subject = seen.subject
-    probes = state.entities.get(subject.entity, MappingProxyType({}))
+    probes = state.entities.get(subject.entity, frozendict())
     seen = _unless_paused(probes, seen)
     series = _of_instance(probes.get(subject.probe, Series()), subject.instance)
     if seen.state == series.state and not _fails_otherwise(series, seen):
@@ -88,7 +86,7 @@ def reset(state: State, entity: str, instance: str) -> State:
 def forget(state: State, entity: str) -> State:
     """The entity is no longer observed here: nothing can be said about it."""
     kept = {name: probes for name, probes in state.entities.items() if name != entity}
-    return msgspec.structs.replace(state, entities=MappingProxyType(kept))
+    return msgspec.structs.replace(state, entities=frozendict(kept))
 
 
 def pulse_signals(state: State) -> list[SignalSummary]:
@@ -109,7 +107,7 @@ def _fails_otherwise(series: Series, seen: Observation) -> bool:
     return failed is not None and failed.slow != seen.slow
 
 
-def _unless_paused(probes: MappingProxyType[str, Series], seen: Observation) -> Observation:
+def _unless_paused(probes: frozendict[str, Series], seen: Observation) -> Observation:
     """A check that fails could not tell, while another probe sees the resource paused."""
     if seen.state is Health.FAILED and seen.subject.layer is Layer.APPLICATION:
         for name, other in probes.items():
@@ -139,7 +137,7 @@ def _settled(series: Series, **changes: object) -> Series:
 
 def _put(state: State, seen: Observation, series: Series) -> State:
     entity, probe = seen.subject.entity, seen.subject.probe
-    probes = state.entities.get(entity, MappingProxyType({}))
+    probes = state.entities.get(entity, frozendict())
     if seen.last and series.state is Health.OK:
         return _put_probes(state, entity, {k: v for k, v in probes.items() if k != probe})
     if probes.get(probe) == series:
@@ -148,13 +146,13 @@ def _put(state: State, seen: Observation, series: Series) -> State:
 
 
 def _put_probes(state: State, entity: str, probes: dict[str, Series]) -> State:
-    entities = {**state.entities, entity: MappingProxyType(probes)}
-    return msgspec.structs.replace(state, entities=MappingProxyType(entities))
+    entities = {**state.entities, entity: frozendict(probes)}
+    return msgspec.structs.replace(state, entities=frozendict(entities))
 
 
 def _signal(
     state: State,
-    probes: MappingProxyType[str, Series],
+    probes: frozendict[str, Series],
     series: Series,
     seen: Observation,
     event: str,
@@ -182,7 +180,7 @@ def _signal(
 
 
 def _cause(
-    probes: MappingProxyType[str, Series], series: Series, seen: Observation
+    probes: frozendict[str, Series], series: Series, seen: Observation
 ) -> SignalSummary | None:
     """The signal that this one follows; None if it begins an incident.
 

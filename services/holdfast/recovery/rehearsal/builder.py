@@ -16,7 +16,7 @@ from holdfast.errors import HoldfastError
 from holdfast.kinds.filesystem import namespace
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.local import pidfds
-from holdfast.recovery.rehearsal import disks, isolation, kernel, tree, units
+from holdfast.recovery.rehearsal import disks, isolation, tree, units
 from holdfast.recovery.rehearsal.plan import Cannot, Plan, Reply
 from holdfast.recovery.rehearsal.slice import Slice
 
@@ -31,7 +31,7 @@ def build(plan: Plan) -> None:
 
     try:
         lacking = _mount(plan, send)
-        kernel.unshare(kernel.NEW_PIDS)
+        os.unshare(os.CLONE_NEWPID)
         if not (init := os.fork()):
             own_id = int(os.readlink("/proc/self"))  # still the host's /proc
             isolation.enter(plan)

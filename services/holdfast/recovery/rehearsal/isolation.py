@@ -70,12 +70,8 @@ def enter(plan: Plan) -> None:
     for name in _SETTINGS:
         with contextlib.suppress(OSError):
             settings[name] = Path("/proc/sys", name).read_text()
-    kernel.unshare(
-        kernel.NEW_MOUNTS
-        | kernel.NEW_NETWORK
-        | kernel.NEW_IPC
-        | kernel.NEW_NAMES
-        | kernel.NEW_CGROUP
+    os.unshare(
+        os.CLONE_NEWNS | os.CLONE_NEWNET | os.CLONE_NEWIPC | os.CLONE_NEWUTS | os.CLONE_NEWCGROUP
     )
     kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.PRIVATE)
     _mount_proc(plan.root / "proc", settings)

@@ -1,4 +1,4 @@
-"""The system calls for namespaces and mounts that Python 3.11 lacks. Each raises OSError."""
+"""The system calls for mounts and privileges that Python lacks. Each raises OSError."""
 
 import ctypes
 import os
@@ -6,8 +6,6 @@ from pathlib import Path
 
 READ_ONLY, NO_SUID, NO_DEVICES, NO_EXEC, _REMOUNT = 0x1, 0x2, 0x4, 0x8, 0x20
 BIND, RECURSIVE, PRIVATE, SHARED = 0x1000, 0x4000, 0x40000, 0x100000
-NEW_MOUNTS, NEW_CGROUP, NEW_NAMES, NEW_IPC = 0x20000, 0x2000000, 0x4000000, 0x8000000
-NEW_PIDS, NEW_NETWORK = 0x20000000, 0x40000000
 _DETACH, _NO_FOLLOW = 0x2, 0x8
 _PR_SET_PDEATHSIG, _PR_CAPBSET_DROP = 1, 24
 _LIBC = ctypes.CDLL(None, use_errno=True)
@@ -30,11 +28,6 @@ def make_read_only(path: Path) -> None:
 def detach(point: Path | str) -> None:
     """Unmount, with all that is mounted below. A file system ends when its last user does."""
     _check(_LIBC.umount2(os.fsencode(point), _DETACH | _NO_FOLLOW), point)
-
-
-def unshare(namespaces: int) -> None:
-    """unshare(2)."""
-    _check(_LIBC.unshare(namespaces), "unshare")
 
 
 def change_root(root: Path) -> None:

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from holdfast.kinds.filesystem.task import SOCKET, Problem
-from holdfast.local import image, mounts
+from holdfast.local import image
 
 
 def enter() -> None:
@@ -20,7 +20,7 @@ def enter() -> None:
         if os.path.samestat(os.fstat(host), os.stat("/proc/self/ns/mnt")):
             return
         root = os.open("/", os.O_PATH | os.O_CLOEXEC) if image.HOST_PROGRAMS.is_dir() else None
-        mounts.enter_namespace(host)
+        os.setns(host, os.CLONE_NEWNS)
     except OSError as error:
         raise Problem(
             f"the host's mounts cannot be changed from here ({error.strerror}): take "

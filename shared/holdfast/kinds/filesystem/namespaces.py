@@ -202,7 +202,7 @@ def _enter_through(files: tuple[str, ...], name: str, viewer: str = "") -> None:
         last = file is files[-1]
         if last and f"mnt:[{os.fstat(descriptor).st_ino}]" != name:
             raise ProcessLookupError(errno.ESRCH, "it has ended")
-        mounts.enter_namespace(descriptor)
+        os.setns(descriptor, os.CLONE_NEWNS)
     if root is not None:
         os.fchdir(root)
         os.chroot(".")

@@ -6,7 +6,6 @@ node's link. The taps end with QEMU and the bridges with the namespace, so nothi
 
 import asyncio
 import contextlib
-import ctypes
 import functools
 import hashlib
 import os
@@ -26,7 +25,7 @@ from holdfast.local import netlink, programs, threads
 from holdfast.local.netlink import Interface
 
 WITHIN = 10.0
-_BRIDGE, _TABLE, _NEW_NETWORK = "guests", 100, 0x40000000
+_BRIDGE, _TABLE = "guests", 100
 T = TypeVar("T")
 
 
@@ -163,8 +162,7 @@ async def _inside(namespace: Path, call: Callable[[], T]) -> T:
 
     def entered() -> T:
         with namespace.open("rb") as file:
-            if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), _NEW_NETWORK):
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+            os.setns(file.fileno(), os.CLONE_NEWNET)
         return call()
 
     try:

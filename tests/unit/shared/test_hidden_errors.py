@@ -1,4 +1,4 @@
-"""Where the standard library of Python 3.12 and later behaves otherwise than that of 3.11."""
+"""Errors that the standard library hides are not taken for absent files or working connections."""
 
 import asyncio
 import errno
