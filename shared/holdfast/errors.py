@@ -32,6 +32,6 @@ class HoldfastError(Exception):
         self.cure = cure
         self.command = command
 
-    def each(self) -> "list[HoldfastError]":
+    def each(self) -> list[HoldfastError]:
         """The errors that this one stands for."""
         return [self]

@@ -34,5 +34,5 @@ def moment(id: str) -> datetime | None:
     try:
         value = UUID(id)
         return datetime.fromtimestamp((value.int >> 80) / 1000, UTC) if value.version == 7 else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

@@ -115,7 +115,7 @@ class ProbeName(StrEnum):
 
     @staticmethod
     @lru_cache(maxsize=1024)  # the decider asks in every step while a fault stands
-    def family_of(probe: str) -> "ProbeName | None":
+    def family_of(probe: str) -> ProbeName | None:
         """The family that a probe such as `smart-sda` belongs to; None if it stands alone."""
         return next((one for one in _FAMILIES if probe.startswith(one.prefix)), None)
 

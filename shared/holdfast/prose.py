@@ -9,7 +9,7 @@ A message that is too large as a whole is abridged: all its texts are shortened 
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from typing import Annotated, Any, TypeVar, get_args
+from typing import Annotated, Any, get_args
 
 import msgspec
 
@@ -21,7 +21,6 @@ fields that are declared as prose hold a name or a time, which even the last ste
 
 Prose = Annotated[str, msgspec.Meta(extra={"prose": True})]
 """A text without a limit of its own. Only the abridgement of its message shortens it."""
-StructT = TypeVar("StructT", bound=msgspec.Struct)
 
 
 def prose(limit: int = MAX_REASON, description: str | None = None) -> msgspec.Meta:
@@ -74,14 +73,14 @@ def _limit(annotation: Any) -> int:
     return max(map(_limit, get_args(annotation)), default=0)
 
 
-def abridgements(value: StructT) -> Iterator[StructT]:
+def abridgements[StructT: msgspec.Struct](value: StructT) -> Iterator[StructT]:
     """Yield the struct itself, and then ever shorter versions of it."""
     yield value
     for length, items in _ABRIDGEMENTS:
         yield _abridge(value, length, items)
 
 
-def fitted(value: StructT, size: int) -> StructT:
+def fitted[StructT: msgspec.Struct](value: StructT, size: int) -> StructT:
     """Return the longest version of a struct that has `size` bytes of JSON at most, or else the
     shortest one."""
 

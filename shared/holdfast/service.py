@@ -10,7 +10,7 @@ import signal
 import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from importlib.metadata import version
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from msgspec import UNSET
 
@@ -52,14 +52,13 @@ from holdfast.outbox.spool import SpoolError
 from holdfast.rescue import runtime as standalone
 from holdfast.telemetry.collectors import collectors
 from holdfast.timing import PROFILES, Timing
+lazy from holdfast.telemetry.otlp import Telemetry
 
 STOP_DEADLINE = 8.0
 FLUSH_DEADLINE = 2.0
 ALIVE_EVERY = 1.0
 _WITHOUT_ECHO = ("monitor", "recovery")
 """Services that subscribe to pulses, and would only be woken by their own."""
-if TYPE_CHECKING:
-    from holdfast.telemetry.otlp import Telemetry
 
 _log = logging.getLogger("holdfast.service")
 
@@ -322,7 +321,7 @@ async def _whole(main: Main, rt: Runtime) -> None:
     await main(rt)
 
 
-def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> "Telemetry | None":
+def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> Telemetry | None:
     """Telemetry if `[telemetry]` or OpenTelemetry's variables name a collector, else None."""
     to = collectors(cluster.telemetry.endpoint, os.environ)
     for reason in to.refused:
@@ -330,8 +329,6 @@ def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> "Telemetry 
     if not to:
         return None
     # Loading the SDK takes half a second, which a restarted service without a collector saves.
-    from holdfast.telemetry.otlp import Telemetry
-
     try:
         telemetry = Telemetry(to, cluster=cluster.cluster.name, place=place, service=service)
     except (ValueError, OSError) as error:

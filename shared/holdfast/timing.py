@@ -110,13 +110,13 @@ class Clocks(msgspec.Struct, frozen=True, kw_only=True):
         then = datetime.fromtimestamp(self.wall, UTC)
         return then.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
-    def seconds_since(self, then: "Clocks") -> float:
+    def seconds_since(self, then: Clocks) -> float:
         """Return the time that has passed. Between boots it is wall time, and may be negative."""
         if self.boot and self.boot == then.boot:
             return self.monotonic - then.monotonic
         return self.wall - then.wall
 
-    def step_since(self, then: "Clocks") -> float:
+    def step_since(self, then: Clocks) -> float:
         """Return by how much the wall clock was set forward: add that to the times noted `then`."""
         step = self.wall - then.wall - max(0.0, self.seconds_since(then))
         return step if abs(step) >= SMALLEST_STEP else 0.0
@@ -126,7 +126,7 @@ def wall_seconds(since: str, until: str) -> float:
     """From one wall time to another, at least 0; also 0 if one is none. For display only."""
     try:
         between = datetime.fromisoformat(until) - datetime.fromisoformat(since)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return 0.0
     return max(0.0, between.total_seconds())
 

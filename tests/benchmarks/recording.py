@@ -14,7 +14,7 @@ def record(work, page, stem: Path) -> int:
     """Write the result of `work` to STEM.json, and `page` of it to STEM.md; the exit code."""
     try:
         measurement = asyncio.run(_until_terminated(work))
-    except (asyncio.CancelledError, KeyboardInterrupt):
+    except asyncio.CancelledError, KeyboardInterrupt:
         sys.stdout.write("interrupted; nothing is left of it, and nothing was written\n")
         return INTERRUPTED
     data, text = stem.with_suffix(".json"), stem.with_suffix(".md")

@@ -147,7 +147,7 @@ class DebianContainer(Host):
         try:
             events = self._cgroup / "payload/system.slice" / folder / "cgroup.events"
             return "populated 1" in events.read_text()
-        except (OSError, AttributeError):  # it is off, or was never on
+        except OSError, AttributeError:  # it is off, or was never on
             return False
 
     def processes(self, argument: str) -> list[int]:

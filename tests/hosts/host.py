@@ -12,7 +12,6 @@ import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -166,7 +165,7 @@ class Host(ABC):
 
     def _over_ssh(
         self, command: str, within: float, given: bytes = b""
-    ) -> "subprocess.CompletedProcess[bytes]":
+    ) -> subprocess.CompletedProcess[bytes]:
         with lab.inside(self.namespace):
             argv = [*self._ssh(), command]
             return subprocess.run(
@@ -264,11 +263,8 @@ class Host(ABC):
         lab.run("systemctl", f"--root={root}", "enable", "systemd-networkd")
 
 
-H = TypeVar("H", bound=Host)
-
-
 @contextlib.contextmanager
-def machines(folder: Path, *names: str, kind: type[H]) -> Iterator[list[H]]:
+def machines[H: Host](folder: Path, *names: str, kind: type[H]) -> Iterator[list[H]]:
     """Yield hosts that are off, with the addresses .1, .2 and so on. They are discarded after."""
     need(*kind.programs)
     with switches() as namespace, contextlib.ExitStack() as stack:

@@ -353,7 +353,7 @@ def exits(pid: int) -> bool:
     """Whether a process runs no more: one that is killed may still wait for a processor."""
     try:
         pending = Path(f"/proc/{pid}/status").read_text().partition("ShdPnd:")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
     return bool(int(pending, 16) & 0x100) or gone(pid)  # SIGKILL
 

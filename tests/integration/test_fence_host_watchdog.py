@@ -37,5 +37,5 @@ def _answers(path: Path, *, read: bool) -> bool:
             client.connect(str(path))
             client.send(b"K")
             return client.recv(16, 0 if read else socket.MSG_PEEK) == b"no"
-    except (FileNotFoundError, ConnectionError):
+    except FileNotFoundError, ConnectionError:
         return False

@@ -49,7 +49,7 @@ def served(tmp_path: Path) -> Iterator[DataPath]:
 
 
 @contextmanager
-def busy(*command: str, where: Path) -> Iterator["subprocess.Popen[str]"]:
+def busy(*command: str, where: Path) -> Iterator[subprocess.Popen[str]]:
     """A program that works in a folder, when it is heard of."""
     process = subprocess.Popen(command, cwd=where, stdout=subprocess.PIPE, text=True)
     try:

@@ -158,7 +158,7 @@ async def test_recovery_starts_adopts_and_stops_it(
 
 
 @contextmanager
-def as_file(path: DataPath, shown: Path) -> Iterator["subprocess.Popen[bytes]"]:
+def as_file(path: DataPath, shown: Path) -> Iterator[subprocess.Popen[bytes]]:
     """The volume, by an nbdfuse that nobody else knows."""
     shown.touch()
     disk = subprocess.Popen(["nbdfuse", shown, path.uri])

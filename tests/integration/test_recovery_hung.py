@@ -134,7 +134,7 @@ def children(alpha: Host) -> list[int]:
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text().rpartition(")")[2].split()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue
         if int(fields[1]) == alpha.service_pid:
             found.append(int(stat.parent.name))

@@ -151,7 +151,7 @@ async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_pla
         async def has_the_new_certificate() -> bool:
             try:
                 return (await call(here, "/", ca=renewed)).status == 200
-            except (ssl.SSLError, ConnectionError):
+            except ssl.SSLError, ConnectionError:
                 return False
 
         await eventually(has_the_new_certificate, "the renewed certificate is served")

@@ -12,7 +12,7 @@ def _breaks(seed: int) -> bool:
     """A core that trips over the bug has found it, too."""
     try:
         return bool(run(seed).violation)
-    except (AssertionError, LookupError):
+    except AssertionError, LookupError:
         return True
 
 

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Generator
-from typing import TypeVar
 
 import pytest
 import pytest_asyncio
@@ -13,8 +12,6 @@ from tests.support.cluster import RunningCluster
 STOPPED_WITHIN = 120.0
 STANDARD = pytest.mark.parametrize("cluster", ["standard"], indirect=True)
 """For tests about the times of the standard profile."""
-
-Cluster = TypeVar("Cluster", bound=RunningCluster)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -29,7 +26,7 @@ async def cluster(
 
 
 @contextlib.asynccontextmanager
-async def running(made: Cluster) -> AsyncIterator[Cluster]:
+async def running[Cluster: RunningCluster](made: Cluster) -> AsyncIterator[Cluster]:
     """Started, and stopped whatever happens."""
     try:
         await made.start()

@@ -33,7 +33,7 @@ class Received:
         return strings(self.span.attributes)
 
 
-def strings(attributes: "object") -> dict[str, str]:
+def strings(attributes: object) -> dict[str, str]:
     """The string-valued ones of protobuf attributes."""
     pairs: list[KeyValue] = list(attributes)  # type: ignore[call-overload]
     return {pair.key: pair.value.string_value for pair in pairs}

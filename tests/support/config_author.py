@@ -58,6 +58,6 @@ def runs(pid: int) -> str:
     """The command line of a process; empty: there is none."""
     try:
         raw = Path(f"/proc/{pid}/cmdline").read_bytes()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
     return raw.replace(b"\0", b" ").decode().strip()

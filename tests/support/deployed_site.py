@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Generic, Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from tests.support.waiting import wait_for
 from tests.support.workstation import Workstation
@@ -19,11 +19,7 @@ class Place(Protocol):
         """What the machine has logged, as far as that can be read now."""
 
 
-P = TypeVar("P", bound=Place)
-T = TypeVar("T")
-
-
-class DeployedSite(Generic[P]):
+class DeployedSite[P: Place]:
     """The machines, and the operator's workstation in the network `namespace`."""
 
     within = 300.0
@@ -39,7 +35,7 @@ class DeployedSite(Generic[P]):
     def __getitem__(self, name: str) -> P:
         return self.machines[name]
 
-    def on_each(self, work: Callable[[P], T], places: Iterable[P]) -> list[T]:
+    def on_each[T](self, work: Callable[[P], T], places: Iterable[P]) -> list[T]:
         """Do `work` on these places at the same time."""
         with ThreadPoolExecutor() as threads:
             return list(threads.map(work, places))
@@ -48,7 +44,7 @@ class DeployedSite(Generic[P]):
         """What the command says on the operator's machine. `code`: how it must end, or None."""
         return self.desk.run(f"holdfast {arguments}", code=code)
 
-    def until(self, what: str, done: Callable[[], T], *, within: float | None = None) -> T:
+    def until[T](self, what: str, done: Callable[[], T], *, within: float | None = None) -> T:
         """The first result of `done` that is true."""
         return wait_for(done, what, self.within if within is None else within)
 

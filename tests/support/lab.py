@@ -106,7 +106,7 @@ class Lab:
 
     @classmethod
     @contextlib.contextmanager
-    def make(cls, places: Iterable[str], networks: Sequence[str] = (LAN,)) -> Iterator["Lab"]:
+    def make(cls, places: Iterable[str], networks: Sequence[str] = (LAN,)) -> Iterator[Lab]:
         """The lab, wired; everything in it must have ended before it is left."""
         lab = cls(places, networks)
         try:

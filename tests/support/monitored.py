@@ -187,7 +187,7 @@ def _start(server: NatsServer, folder: Path, checks: str, more: str) -> subproce
 
 
 @contextmanager
-def workload() -> Iterator["subprocess.Popen[bytes]"]:
+def workload() -> Iterator[subprocess.Popen[bytes]]:
     """A process worth watching."""
     process = subprocess.Popen(["/bin/sleep", "1000"])
     try:
@@ -197,7 +197,7 @@ def workload() -> Iterator["subprocess.Popen[bytes]"]:
         process.wait(PATIENCE)
 
 
-def watched(process: "subprocess.Popen[bytes]") -> WatchedResource:
+def watched(process: subprocess.Popen[bytes]) -> WatchedResource:
     """A process, as recovery names it."""
     instance = f"{process.pid}:{proctable.start_ticks(process.pid)}"
     return WatchedResource(group="web", resource="server", instance=instance, pid=process.pid)

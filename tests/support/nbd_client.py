@@ -103,7 +103,7 @@ class Client:
         ]
         self.size = int.from_bytes(about[0][2:10], "big")
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -93,7 +93,7 @@ class Voters:
         for name in self.states:
             await self._bus.serve(subjects.lease(name), LeaseRequest, self._voter(name).answer)
 
-    def _voter(self, name: str) -> "_Voter":
+    def _voter(self, name: str) -> _Voter:
         return _Voter(self, name)
 
 
@@ -152,7 +152,7 @@ class Host:
 
     # --- the service as a process --------------------------------------------------------------
 
-    def start(self, boot: str = BOOT, service: str = "recovery") -> "subprocess.Popen[bytes]":
+    def start(self, boot: str = BOOT, service: str = "recovery") -> subprocess.Popen[bytes]:
         """Start it; what it says of itself goes to `<service>.log`."""
         with (self.folder / f"{service}.log").open("ab") as log:
             process = subprocess.Popen(

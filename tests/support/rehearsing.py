@@ -58,5 +58,5 @@ def leftovers(cluster, node):
 async def nothing_left(cluster, node):
     try:
         await until(lambda: not leftovers(cluster, node), what="the rehearsal is removed")
-    except (AssertionError, TimeoutError):
+    except AssertionError, TimeoutError:
         raise AssertionError(f"left behind: {leftovers(cluster, node)}") from None

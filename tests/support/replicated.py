@@ -10,7 +10,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from holdfast import clock
 from holdfast.storage_replication import control
@@ -32,8 +31,6 @@ from tests.support.volume_record import Record
 MIB = 1 << 20
 LEASE = 2.0
 RENEW = 0.25
-
-T = TypeVar("T")
 
 
 class Volume:
@@ -106,7 +103,7 @@ class Volume:
         for node in self.nodes.values():
             node.end()
 
-    def until(self, found: Callable[[], T | None], what: str) -> T:
+    def until[T](self, found: Callable[[], T | None], what: str) -> T:
         """Wait until it is true."""
         deadline = time.monotonic() + DEADLINE
         with self.changed:

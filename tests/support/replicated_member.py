@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 import threading
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from holdfast.clock import monotonic
 from holdfast.storage_replication import control
@@ -28,13 +28,11 @@ if TYPE_CHECKING:
 DEADLINE = 90.0
 COMMAND = (sys.executable, "-m", "holdfast.storage_replication.data_path")
 
-T = TypeVar("T")
-
 
 class Node:
     """Its process, its files, and what it said."""
 
-    def __init__(self, volume: "Volume", name: str) -> None:
+    def __init__(self, volume: Volume, name: str) -> None:
         self.volume, self.name = volume, name
         self.folder = volume.folder / name
         self.folder.mkdir()
@@ -152,11 +150,11 @@ class Node:
         assert isinstance(reply, Done), reply
         return reply
 
-    def happened(self, kind: type[T]) -> list[T]:
+    def happened[T](self, kind: type[T]) -> list[T]:
         """Events of that kind so far."""
         return [event.what for event in self.events if isinstance(event.what, kind)]
 
-    def soon(self, kind: type[T]) -> list[T]:
+    def soon[T](self, kind: type[T]) -> list[T]:
         """The same, waiting for the first: an event comes on its own way, after the reply."""
         return self.volume.until(lambda: self.happened(kind), f"{kind.__name__} of {self.name}")
 

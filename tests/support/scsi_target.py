@@ -109,7 +109,7 @@ class Reached:
         self.paths()
         return 4 << 20, self.number
 
-    def paths(self) -> Sequence["Path"]:
+    def paths(self) -> Sequence[Path]:
         """Those that are not down."""
         if found := [one for one in self._paths if one.name not in self.down]:
             return found

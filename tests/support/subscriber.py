@@ -32,7 +32,7 @@ class Subscriber:
         mine = {"NATS_URL": ",".join(servers), "HOLDFAST_NKEY": str(key or ""), "PATH": path}
         self._environment = {**os.environ, **mine}
 
-    async def __aenter__(self) -> "Subscriber":
+    async def __aenter__(self) -> Subscriber:
         self._process = await asyncio.create_subprocess_exec(
             *self._command,
             env=self._environment,

@@ -56,7 +56,7 @@ def systemctl(*words: str) -> str:
 class Unit(Host):
     """Host alpha, whose recovery service is a unit of systemd's."""
 
-    def start(self, boot: str = BOOT, service: str = "recovery") -> "subprocess.Popen[bytes]":
+    def start(self, boot: str = BOOT, service: str = "recovery") -> subprocess.Popen[bytes]:
         """Install it and start it."""
         for path in UNITS.iterdir():
             if path.name == "holdfast-bus.service":

@@ -38,7 +38,7 @@ class Guest:
     Its console is a file: the signal that a pipe sends about itself ends a kernel that boots again.
     """
 
-    def __init__(self, process: "subprocess.Popen[bytes]", file: Path) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], file: Path) -> None:
         self._process, self._file = process, file
         self._lines: list[tuple[float, str]] = []
         self._over = threading.Event()

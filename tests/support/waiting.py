@@ -4,26 +4,25 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # programs in guests use this module, too
     import pytest
 
 POLL = 0.01
 SLOWEST_POLL = 0.05
-T = TypeVar("T")
 
 
 def gone(pid: int) -> bool:
     """Whether a process has ended; a zombie has."""
     try:
         state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
     return state in "ZX"
 
 
-def advance_loop(monkeypatch: "pytest.MonkeyPatch", seconds: float) -> None:
+def advance_loop(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
     """Let a deadline of the running event loop pass without waiting for it."""
     loop = asyncio.get_running_loop()
     time = loop.time
@@ -41,7 +40,7 @@ async def until(condition: Callable[[], bool], *, within: float = 60.0, what: st
         await asyncio.sleep(min(POLL + waited / 50, SLOWEST_POLL))
 
 
-def wait_for(
+def wait_for[T](
     condition: Callable[[], T], what: str | Callable[[], str], within: float, *, every: float = 0.25
 ) -> T:
     """Block until `condition()` is true, and return its result; fail after `within` seconds.

@@ -42,7 +42,7 @@ class Receiver:
                 await writer.drain()
             else:
                 await reader.read()  # never answer: until the client has had enough
-        except (ConnectionError, asyncio.IncompleteReadError):
+        except ConnectionError, asyncio.IncompleteReadError:
             pass
         finally:
             writer.close()

@@ -98,7 +98,7 @@ async def _in_use(verifier: Verifier) -> Revision | None:
     try:
         async with asyncio.timeout(LEADER_WITHIN):
             return await verifier.examine()
-    except (TimeoutError, HoldfastError):
+    except TimeoutError, HoldfastError:
         note = "no leader tells the configuration in use, so that is not compared with the record"
         warn(note)
         return None

@@ -15,6 +15,8 @@ from cyclopts import App, Parameter
 from holdfast.client.terminal import Console, print_json
 from holdfast.console.frame import process
 from holdfast.local.printing import guard_standard_streams
+lazy from holdfast.console.help import ByTask
+lazy from holdfast.console.versions import describe_versions
 
 COLLECT_AFTER = 100_000
 """New objects between two runs of the garbage collector."""
@@ -262,12 +264,8 @@ def main() -> None:
     app = build(sys.argv[1:])
     app.error_console = Console(stderr=True)
     if sys.argv[1:] in ([], ["-h"], ["--help"]):
-        from holdfast.console.help import ByTask
-
         app.help_formatter = ByTask()
     if sorted(sys.argv[1:]) == ["--verbose", "--version"]:
-        from holdfast.console.versions import describe_versions
-
         sys.stdout.write(describe_versions())
         return
     sys.exit(process.run(app, sys.argv[1:]))

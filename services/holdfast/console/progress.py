@@ -8,7 +8,7 @@ import math
 from collections import deque
 from collections.abc import Callable
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 from rich import progress
 from rich.table import Column
@@ -24,7 +24,6 @@ RATE_OVER = 15.0
 """The time left is estimated from the rate of the last so many seconds."""
 _SAMPLE_EVERY = 0.5
 _POLL = 0.25
-T = TypeVar("T")
 
 
 class Progress:
@@ -111,7 +110,9 @@ class Progress:
         return f"{self._title}: {', '.join(filter(None, [*parts, note]))}"
 
 
-async def of_thread(title: str, work: Callable[[], T], state: Callable[[], tuple[int, int]]) -> T:
+async def of_thread[T](
+    title: str, work: Callable[[], T], state: Callable[[], tuple[int, int]]
+) -> T:
     """The result of blocking work, done in a thread. `state` gives its bytes: done, and total."""
     working = asyncio.wrap_future(in_thread(work))
     try:

@@ -47,7 +47,7 @@ async def until_in_sync(
     def look(copies: list[VolumeStatus]) -> list[Comparing] | None:
         meant = [c for c in copies if volume in (None, c.pulse.volume) and node in (None, c.node)]
         seen = [volume_view.as_seen(copies, one) for one in meant]
-        states = set(map(volume_view.state, meant, seen))
+        states = set(map(volume_view.state, meant, seen, strict=False))
         if states <= {"in sync", "lagging"} and (meant or node is None):
             return None
         return [one.resync for one in seen if one and one.resync]

@@ -23,7 +23,7 @@ def process(pid: int) -> Process | None:
     """The process with that pid, or None if there is none. Raises FenceError if it is hidden."""
     try:
         stat = proctable.stat(pid)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     except (OSError, ValueError) as error:
         raise _unreadable(f"process {pid}: {error}") from error

@@ -84,7 +84,7 @@ def line_at(data: bytes) -> bytes | None:
     return line if line.endswith(b"\n") and not _something(rest) else None
 
 
-def _torn_bytes(device: "_Windows", reader: record.Reader, end: int) -> int:
+def _torn_bytes(device: _Windows, reader: record.Reader, end: int) -> int:
     """How far what follows the last record is a write that never ended."""
     last = device.at(end, MAX_RECORD)
     if _something(last) and not _is_torn(last):

@@ -162,7 +162,7 @@ class Device:
                 self._sock.sendall(REQUEST.pack(REQUEST_MAGIC, 0, Command.DISC, 0, 0, 0))
         self._drop()
 
-    def _call(self, *requests: "_Request") -> bytes:
+    def _call(self, *requests: _Request) -> bytes:
         """All of them on one connection, else all again; the last one's answer."""
         deadline = time.monotonic() + self._seconds
         while True:
@@ -200,7 +200,7 @@ class Device:
         if size < self.size:
             raise RefusedError(f"it shrank from {self.size} to {size} bytes")
 
-    def _ask(self, sock: socket.socket, request: "_Request", deadline: float) -> bytes:
+    def _ask(self, sock: socket.socket, request: _Request, deadline: float) -> bytes:
         self._cookie = (self._cookie + 1) % 2**64
         command, offset, length, data, flags = request
         sock.settimeout(_left(deadline))

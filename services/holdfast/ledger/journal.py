@@ -71,13 +71,13 @@ class Journal:
             raise
 
     @classmethod
-    def open(cls, folder: Path, epoch: int | None = None) -> "Journal":
+    def open(cls, folder: Path, epoch: int | None = None) -> Journal:
         """The journal in the existing `folder`. Raises a LedgerError."""
         log = FileLog(folder)
         return cls(log, log.found, epoch)
 
     @classmethod
-    def open_device(cls, address: DeviceAddress, epoch: int | None = None) -> "Journal":
+    def open_device(cls, address: DeviceAddress, epoch: int | None = None) -> Journal:
         """The journal on a block device; one of zeros becomes one. Raises a LedgerError."""
         log = DeviceLog(address)
         return cls(log, log.found, epoch)

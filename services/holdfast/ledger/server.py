@@ -58,7 +58,7 @@ class DeadlineReader(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: "WriteableBuffer") -> int:
+    def readinto(self, buffer: WriteableBuffer) -> int:
         left = self._deadline - time.monotonic()
         if left <= 0:
             raise TimeoutError("the message is not complete in time")
@@ -107,7 +107,7 @@ class LedgerHandler(BaseHTTPRequestHandler):
     server_version = "holdfast-ledger"
     sys_version = ""
     disable_nagle_algorithm = True
-    _routes: ClassVar[dict[tuple[str, str], Callable[["LedgerHandler"], Answer]]]
+    _routes: ClassVar[dict[tuple[str, str], Callable[[LedgerHandler], Answer]]]
 
     def setup(self) -> None:
         super().setup()
@@ -148,7 +148,7 @@ class LedgerHandler(BaseHTTPRequestHandler):
         else:
             self._send(status, answer)
 
-    def _route(self) -> Callable[["LedgerHandler"], Answer]:
+    def _route(self) -> Callable[[LedgerHandler], Answer]:
         path = urlsplit(self.path).path
         route = self._routes.get((self.command, path))
         if route is not None:
@@ -249,7 +249,7 @@ LedgerHandler._routes = {
 def _parse_entry(body: bytes) -> tuple[str, str]:
     try:
         fields = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _RefusedError(
             400, 'the body is not JSON; send {"id": "...", "note": "..."}'
         ) from None

@@ -47,7 +47,7 @@ def _connect(connection: socket.socket, path: Path, signals: int) -> bool:
     while time.monotonic() < deadline:
         try:
             connection.connect(str(path))
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             if select.select([signals], [], [], POLL)[0]:
                 return False
         else:

@@ -8,6 +8,8 @@ import socket
 from collections.abc import Iterable, Sequence
 from pathlib import PurePosixPath
 
+lazy from cryptography import x509
+
 from holdfast.local import compared, file_trees, image, rights, written
 from holdfast.wire.comparisons import HOSTS_OWN, Setting
 
@@ -65,8 +67,6 @@ def _without_secret(line: bytes) -> bytes:
 
 def _is_made_for(content: bytes, hosts: Sequence[str]) -> bool:
     """Return whether a certificate is one that a package has made out to a node."""
-    from cryptography import x509  # slow to load
-
     try:
         subject = x509.load_pem_x509_certificate(content).subject.rfc4514_string()
     except ValueError:

@@ -5,17 +5,16 @@ import contextlib
 import re
 from collections.abc import Iterable, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
 
 import msgspec
+lazy from cryptography import x509
+lazy from cryptography.x509 import Certificate
 
 from holdfast.checks import certificates
 from holdfast.kinds.setup import MOST_FILES, setup_of
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import compared, file_trees, listeners, mounts, written
-
-if TYPE_CHECKING:
-    from cryptography.x509 import Certificate
+lazy from holdfast.kinds.systemd import family
 
 MOST_PORTS, WITHIN = 8, 10.0
 _LISTENS = re.compile(rb"(?m)^[^#\n]*?\b(bind|[lL]isten)[ \t]+([^#;\n]+)")
@@ -37,8 +36,6 @@ async def find_outdated(unit: str, moving: Sequence[str]) -> Finding:
     Only ports that its configuration declares as TLS are asked, so that no other server gets bytes.
     """
     # Recovery also runs without the extra `host`.
-    from holdfast.kinds.systemd import family
-
     avoided = mounts.with_shared_storage(moving)
     configuration = (await setup_of(SystemdResource(unit=unit))).files
     files = list(islice(file_trees.files(configuration, avoided), MOST_FILES))
@@ -80,7 +77,7 @@ def tls_ports(configurations: Iterable[bytes]) -> set[int]:
     return found
 
 
-async def _superseding(host: str, port: int, stored: dict[str, "Certificate"]) -> str:
+async def _superseding(host: str, port: int, stored: dict[str, Certificate]) -> str:
     """Return a file with the successor of a certificate that a port shows; empty if none has."""
     for path, certificate in stored.items():
         names = _names(certificate)
@@ -96,9 +93,7 @@ async def _superseding(host: str, port: int, stored: dict[str, "Certificate"]) -
     return ""
 
 
-def _load(content: bytes) -> "Certificate | None":
-    from cryptography import x509  # slow to load
-
+def _load(content: bytes) -> Certificate | None:
     is_pem = b"-----BEGIN" in content
     with contextlib.suppress(ValueError):
         return (x509.load_pem_x509_certificate if is_pem else x509.load_der_x509_certificate)(
@@ -107,9 +102,7 @@ def _load(content: bytes) -> "Certificate | None":
     return None
 
 
-def _names(certificate: "Certificate") -> set[str]:
-    from cryptography import x509  # slow to load
-
+def _names(certificate: Certificate) -> set[str]:
     names = set[str]()
     with contextlib.suppress(ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
         common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from holdfast import clock
 from holdfast.bus import subjects
@@ -35,10 +35,8 @@ from holdfast.wire.pulses import select_for_pulse
 from holdfast.wire.restores import RestoreReply, RestoreRequest
 from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
-
-if TYPE_CHECKING:
-    from holdfast.storage_replication.shell.restore.requests import Restores
-    from holdfast.storage_replication.shell.snapshots.keeper import Keeper
+lazy from holdfast.storage_replication.shell.restore.requests import Restores
+lazy from holdfast.storage_replication.shell.snapshots.keeper import Keeper
 
 AdminRequest = VolumeRequest | ViewRequest | ImageRequest | RestoreRequest
 AWAITED_FOR = 10.0
@@ -174,9 +172,7 @@ class Storage:
         return {*self._shared_volumes, *self._drbd, *self._replicated.agents}
 
     @cached_property
-    def _keeper(self) -> "Keeper":
-        from holdfast.storage_replication.shell.snapshots.keeper import Keeper
-
+    def _keeper(self) -> Keeper:
         volumes = self._replicated
         return Keeper(self._rt, self._views.carry_out, volumes.pulses, volumes.record_store.record)
 
@@ -196,9 +192,7 @@ class Storage:
             return await self._drbd_resized(request.volume, answer)
         return answer
 
-    def _restorer(self) -> "Restores":
-        from holdfast.storage_replication.shell.restore.requests import Restores
-
+    def _restorer(self) -> Restores:
         self._restores = self._restores or Restores(self._rt, self._replicated.agents, self._run)
         return self._restores
 

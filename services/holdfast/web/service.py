@@ -9,16 +9,13 @@ import contextlib
 import logging
 import os
 import sys
-from typing import TYPE_CHECKING
 
 from holdfast.bus import subjects
 from holdfast.client.web_sites import Site, sites
 from holdfast.errors import HoldfastError
 from holdfast.service import Runtime
 from holdfast.wire.web import PageReply, PageRequest
-
-if TYPE_CHECKING:
-    from holdfast.web.shell.server import Listener
+lazy from holdfast.web.shell.server import Listener
 
 LOOK_EVERY = 2.0
 """Seconds between two looks at the configuration, the certificate and a port that was taken."""

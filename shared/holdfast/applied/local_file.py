@@ -8,6 +8,8 @@ import copy
 from collections.abc import Collection
 from typing import Any
 
+lazy import tomlkit
+
 from holdfast.applied.signed import digest, unpack
 from holdfast.applied.stored import Kept
 from holdfast.config import ClusterFile
@@ -59,8 +61,6 @@ def edited_settings(applied: ClusterFile, own: ClusterFile, base: ClusterFile | 
 def with_own_layout(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFile, bytes]:
     """Return the applied text with these keys of the layout from `own`. Raises ConfigError."""
     # Few starts need the writer, and a restarting service has little time.
-    import tomlkit
-
     ours = understood(own, "this place's cluster file")
     tree = copy.deepcopy(understood(applied, "the applied configuration").file.tree)
     for key in keys:

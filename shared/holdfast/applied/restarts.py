@@ -65,7 +65,7 @@ def requested(state: Path, instance: str) -> bool:
     """Whether this instance of a service is asked to restart."""
     try:
         return instance in msgspec.json.decode((state / REQUESTS).read_bytes(), type=list[str])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return False
 
 

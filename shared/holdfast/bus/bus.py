@@ -14,7 +14,7 @@ import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from types import UnionType
-from typing import Any, Protocol, Self, TypeVar, get_args, overload
+from typing import Any, Protocol, Self, get_args, overload
 
 import msgspec
 import nats.errors
@@ -48,8 +48,7 @@ __all__ = [
     "RequestFailed",
 ]
 
-T = TypeVar("T")
-Handler = Callable[[T], Awaitable[msgspec.Struct | None]]
+type Handler[T] = Callable[[T], Awaitable[msgspec.Struct | None]]
 Gate = Callable[
     [str, Mapping[str, str], bytes, Any, Handler[Any]], Awaitable[msgspec.Struct | None]
 ]
@@ -125,7 +124,7 @@ class Bus(Connection):
             raise unavailable(subject, error) from error
 
     @overload
-    async def request(
+    async def request[T](
         self, subject: str, message: msgspec.Struct, reply: type[T], *, timeout: float
     ) -> T: ...
     @overload
@@ -168,7 +167,7 @@ class Bus(Connection):
         for _ in range(2):  # nats-py puts its PING before what it still holds: the second is behind
             await self.client.flush(FLUSH_TIMEOUT)
 
-    async def subscribe(
+    async def subscribe[T](
         self, subject: str, kind: type[T] | UnionType, handler: Callable[[T], None]
     ) -> None:
         """Call `handler` for every message of `subject`, one after another."""
@@ -184,7 +183,7 @@ class Bus(Connection):
 
         await self._listen(subject, receive)
 
-    async def serve(
+    async def serve[T](
         self,
         subject: str,
         kind: type[T] | UnionType,
@@ -263,7 +262,7 @@ class Bus(Connection):
             pending_bytes_limit=MAX_QUEUED_BYTES,
         )
 
-    def _accept(self, message: Msg, decoder: msgspec.json.Decoder[T]) -> T | None:
+    def _accept[T](self, message: Msg, decoder: msgspec.json.Decoder[T]) -> T | None:
         # An answer would go there with the rights of this service. And a consumer, which can be
         # made to deliver stored text to any subject, sets a reply subject of its own.
         if message.reply and not message.reply.startswith("_INBOX"):

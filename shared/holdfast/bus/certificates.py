@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 import msgspec
+lazy from cryptography import x509
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
@@ -65,13 +66,11 @@ def ending(folder: Path, now: datetime, *, within: float = NOTICE_DAYS) -> list[
 def held(folder: Path) -> list[Validity]:
     """Every certificate in a secrets folder that this user may read."""
     # Loading it takes a tenth of a second or more, which a service that starts saves.
-    from cryptography import x509
-
     found = []
     for path in sorted(folder.glob("*.pem")):
         try:
             certificate = x509.load_pem_x509_certificate(path.read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue  # whoever needs it says so
         begins, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
         found.append(Validity(what=f"the certificate {path}", ends=ends, begins=begins))
@@ -99,7 +98,7 @@ class RenewedContext(ssl.SSLContext):
         kind: Literal["client", "server"] = "client",
         server_side: bool = False,
         minimum: ssl.TLSVersion = ssl.TLSVersion.TLSv1_3,
-    ) -> "RenewedContext":
+    ) -> RenewedContext:
         """`kind` names the certificate to present; `server_side` is for accepting connections.
 
         Raises UnusableCertificate, or OSError for a file that cannot be read.

@@ -169,7 +169,7 @@ class FailFastClient(Client):
                 return
             try:
                 await self._send_ping()
-            except (RuntimeError, AttributeError):  # how a closed TLS transport refuses
+            except RuntimeError, AttributeError:  # how a closed TLS transport refuses
                 return
 
     def _drop_unsent(self) -> None:

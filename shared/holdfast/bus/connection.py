@@ -134,7 +134,7 @@ class Connection:
                 if self.connected:
                     await self.client.flush(timeout)
                 await self.client.close()
-        except (OSError, nats.errors.Error):
+        except OSError, nats.errors.Error:
             _log.warning("the bus did not take everything before it was closed")
         finally:
             self.client.drop()
@@ -201,7 +201,7 @@ class Connection:
         if task is not None and not self._closing:  # else it is the caller of `close`
             task.add_done_callback(self._reconnecting_ended)
 
-    def _reconnecting_ended(self, task: "asyncio.Task[Any]") -> None:
+    def _reconnecting_ended(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
             self.on_fault(error)
 

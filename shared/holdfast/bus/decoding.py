@@ -3,7 +3,7 @@
 import logging
 import zlib
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar, get_args
+from typing import Any, get_args
 
 import msgspec
 
@@ -13,7 +13,6 @@ from holdfast.errors import HoldfastError
 from holdfast.events.system import MessageRejected
 from holdfast.wire import MAX_EXPANDED_BYTES, MAX_MESSAGE_BYTES
 
-T = TypeVar("T")
 WIRE_VERSION = 1
 MAX_PAIRS = 256
 OTHER = "other"
@@ -31,7 +30,7 @@ class Bad(msgspec.Struct, frozen=True):
     reason: str
 
 
-def decode(raw: bytes, decoder: msgspec.json.Decoder[T]) -> T | Bad:
+def decode[T](raw: bytes, decoder: msgspec.json.Decoder[T]) -> T | Bad:
     """Decode a payload of `holdfast.bus.encoding`, or say why it is rejected."""
     if raw.startswith(GZIP_MAGIC):
         try:
@@ -51,7 +50,7 @@ def decode(raw: bytes, decoder: msgspec.json.Decoder[T]) -> T | Bad:
 def _explain(raw: bytes, problem: str, expected: Any) -> Bad:
     try:
         message: Any = msgspec.json.decode(raw)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return Bad("malformed", problem[:500])
     version = message.get("wire", WIRE_VERSION) if isinstance(message, dict) else WIRE_VERSION
     if isinstance(version, int) and version != WIRE_VERSION:

@@ -61,7 +61,7 @@ class AppriseChannel(HttpSection, frozen=True, kw_only=True, tag="apprise"):
             return f"through Apprise to the URL in {self.url_file}{self.route()}"
         return f"through Apprise to {self.url.partition(':')[0]}{self.route()}"
 
-    def open(self, secrets: Path) -> "Apprise":
+    def open(self, secrets: Path) -> Apprise:
         """The sender."""
         return Apprise(self, secrets, self.attempts or None)
 

@@ -12,6 +12,7 @@ from holdfast.events import Envelope
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command
 from holdfast.local.disk_reserve import require_near_state
+lazy from holdfast.events.registry import read
 
 MEANINGS = {"path": "a file, or `-`"}
 DEADLINE = 5.0
@@ -26,7 +27,7 @@ class LogChannel(ChannelSection, frozen=True, kw_only=True, tag="log"):
         """The file."""
         return f"into {self.path}"
 
-    def open(self, secrets: Path) -> "Log":
+    def open(self, secrets: Path) -> Log:
         """The sender."""
         return Log(self)
 
@@ -49,8 +50,6 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 def line(envelope: Envelope) -> Line:
     """The notification in words."""
     # Not at the top: it imports the cluster file's types, which import the channels.
-    from holdfast.events.registry import read
-
     return Line(
         time=envelope.time,
         event=envelope.type.split(".")[1],

@@ -10,9 +10,18 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from msgspec import UNSET, Meta, UnsetType, field
+lazy import aiosmtplib
+lazy from aiosmtplib import (
+    SMTP,
+    SMTPAuthenticationError,
+    SMTPException,
+    SMTPHeloError,
+    SMTPNotSupported,
+    SMTPRecipientRefused,
+)
 
 from holdfast.channels.base import RecipientsRefused, SendFailed
 from holdfast.channels.connecting import connect
@@ -23,9 +32,6 @@ from holdfast.channels.section import Attempts, ChannelSection, Host, Text, host
 from holdfast.kinds.section import Fault
 from holdfast.local.threads import SharedCall
 from holdfast.sections import Port, Positive
-
-if TYPE_CHECKING:
-    from aiosmtplib import SMTP
 
 MEANINGS = {
     "to": "the recipients, each as `ann@example.org` or `Ann <ann@example.org>`",
@@ -115,7 +121,7 @@ class MailChannel(ChannelSection, frozen=True, kw_only=True, tag="mail"):
             f"port {self.server_port()}, {how[self.encryption()]}"
         )
 
-    def open(self, secrets: Path) -> "Mail":
+    def open(self, secrets: Path) -> Mail:
         """The sender."""
         return Mail(self, secrets)
 
@@ -137,8 +143,6 @@ class Mail:
 
     async def notify_some(self, notice: Notice, recipients: Sequence[str]) -> str:
         """Hand the mail to the server. Raises SendFailed."""
-        from aiosmtplib import SMTPException
-
         client, password = await asyncio.to_thread(self._client)
         refused: dict[str, tuple[int, str]] = {}
         said, named_recipients = "", False
@@ -164,10 +168,8 @@ class Mail:
             raise RecipientsRefused(failures)
         return line(said, 200)
 
-    def _client(self) -> tuple["SMTP", str]:
+    def _client(self) -> tuple[SMTP, str]:
         """The client and the password. Blocks. Raises SendFailed."""
-        from aiosmtplib import SMTP
-
         settings, encryption = self._settings, self._settings.encryption()
         client = SMTP(
             hostname=settings.server.removesuffix("."),  # as certificates have it
@@ -178,10 +180,8 @@ class Mail:
         )
         return client, settings.secret("password", self._secrets)
 
-    async def _open(self, client: "SMTP", password: str) -> None:
+    async def _open(self, client: SMTP, password: str) -> None:
         """Connect, greet, encrypt and sign in."""
-        from aiosmtplib import SMTPHeloError
-
         settings, name = self._settings, ""
         with contextlib.suppress(OSError, ValueError):  # the name server may be part of the outage
             name = await self._own_name(OWN_NAME_WITHIN)
@@ -201,10 +201,8 @@ class Mail:
         if settings.user:
             await _sign_in(client, settings.user, password)
 
-    async def _begin(self, client: "SMTP", recipients: Sequence[str]) -> bool:
+    async def _begin(self, client: SMTP, recipients: Sequence[str]) -> bool:
         """Name the sender. Returns whether addresses may be in UTF-8."""
-        from aiosmtplib import SMTPNotSupported
-
         sender = self._from.address
         utf8 = (
             client.supports_extension("smtputf8") and not "".join([sender, *recipients]).isascii()
@@ -222,8 +220,6 @@ class Mail:
 
     def _failure(self, error: Exception, *, everything: bool) -> SendFailed:
         """Only the refusal of a mail's content is final: an operator may put all else right."""
-        import aiosmtplib
-
         tls = error if isinstance(error, ssl.SSLError) else error.__cause__
         if isinstance(error, aiosmtplib.SMTPDataError):
             reason = f"{self._where} did not take the mail: {_said(error.code, error.message)}"
@@ -257,10 +253,8 @@ def _greeting_name(name: str, address: str) -> str:
     return f"[IPv6:{address.partition('%')[0]}]" if ":" in address else f"[{address}]"
 
 
-async def _sign_in(client: "SMTP", user: str, password: str) -> None:
+async def _sign_in(client: SMTP, user: str, password: str) -> None:
     """CRAM-MD5 is last: servers that store only hashes offer it too, and count its failure."""
-    from aiosmtplib import SMTPAuthenticationError, SMTPNotSupported
-
     ways: dict[str, Callable[[str, str], Awaitable[object]]] = {
         "plain": client.auth_plain,
         "login": partial(_login, client),
@@ -282,10 +276,8 @@ async def _sign_in(client: "SMTP", user: str, password: str) -> None:
     await offered[-1](user, password)
 
 
-async def _login(client: "SMTP", user: str, password: str) -> None:
+async def _login(client: SMTP, user: str, password: str) -> None:
     """Waits for each question. aiosmtplib sends the user at once, which some servers overlook."""
-    from aiosmtplib import SMTPAuthenticationError
-
     answers = (base64.b64encode(one.encode()) for one in (user, password))
     for sent, expected in zip((b"AUTH LOGIN", *answers), (334, 334, 235), strict=True):
         reply = await client.execute_command(sent)
@@ -293,10 +285,8 @@ async def _login(client: "SMTP", user: str, password: str) -> None:
             raise SMTPAuthenticationError(reply.code, reply.message)
 
 
-async def _add_recipient(client: "SMTP", address: str, *, utf8: bool) -> tuple[int, str] | None:
+async def _add_recipient(client: SMTP, address: str, *, utf8: bool) -> tuple[int, str] | None:
     """The code and the words of the refusal, if the server refuses this recipient."""
-    from aiosmtplib import SMTPRecipientRefused
-
     if not utf8 and not address.isascii():
         return 553, "the server lacks SMTPUTF8, which this address needs"
     try:

@@ -6,6 +6,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from email.utils import format_datetime, formataddr
 from typing import NamedTuple
+lazy from email.header import Header
+lazy from email.message import EmailMessage
+lazy from email.policy import SMTP
 
 from holdfast.channels.notice import Notice
 from holdfast.channels.plain import details, heading, plain
@@ -44,10 +47,6 @@ def message(sender: Mailbox, to: Sequence[Mailbox], notice: Notice, *, utf8: boo
 
     Without `utf8` the mail is in ASCII, and does not show recipients whose address is not.
     """
-    from email.header import Header
-    from email.message import EmailMessage
-    from email.policy import SMTP
-
     notice = plain(notice)
     thread = _message_id(notice.cluster, "key", notice.key)
     own = _message_id(notice.cluster, "id", notice.id)
@@ -69,8 +68,6 @@ def message(sender: Mailbox, to: Sequence[Mailbox], notice: Notice, *, utf8: boo
 
 
 def _shown(one: Mailbox) -> str:
-    from email.header import Header
-
     if not one.name.isascii():
         name = Header(one.name, "utf-8", header_name="From").encode(linesep="\r\n")
         return f"{name} <{one.address}>"

@@ -58,7 +58,7 @@ class PagerdutyChannel(HttpSection, frozen=True, kw_only=True, tag="pagerduty"):
         """The host."""
         return f"PagerDuty alerts to {urlsplit(self.api).hostname}{self.route()}"
 
-    def open(self, secrets: Path) -> "Pagerduty":
+    def open(self, secrets: Path) -> Pagerduty:
         """The sender."""
         return Pagerduty(self, secrets, self.attempts or None)
 

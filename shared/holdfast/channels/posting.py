@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, ClassVar
+from typing import Annotated, ClassVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -22,9 +22,15 @@ from holdfast.channels.plain import plain
 from holdfast.channels.section import Attempts, ChannelSection, Text
 from holdfast.sections import Positive
 from holdfast.timing import wall_seconds
-
-if TYPE_CHECKING:
-    from holdfast.http_client import Address, Answer
+lazy from holdfast.http_client import (
+    Address,
+    Answer,
+    NoAnswer,
+    address,
+    exchange,
+    forwarded,
+    tunnel,
+)
 
 Url = Annotated[str, Meta(pattern=r"^https?://", max_length=1000)]
 PLAIN_JSON = "application/json"
@@ -93,7 +99,7 @@ class ChatSection(UrlSection, frozen=True, kw_only=True):
         """The tool and the host."""
         return f"{str(self.__struct_config__.tag).capitalize()} messages {super().described()}"
 
-    def open(self, secrets: Path) -> "Chat":
+    def open(self, secrets: Path) -> Chat:
         """The sender."""
         return Chat(self, secrets, self.attempts or None)
 
@@ -123,10 +129,8 @@ class Receiver:
     deadline: float
     proxy: str = ""
 
-    async def post(self, headers: Mapping[str, str], body: bytes) -> "Answer":
+    async def post(self, headers: Mapping[str, str], body: bytes) -> Answer:
         """The answer, whatever its status. Raises SendFailed."""
-        from holdfast.http_client import NoAnswer, address
-
         try:
             to = address(self.url)
         except ValueError as error:
@@ -149,10 +153,8 @@ class Receiver:
             reason = "its URL cannot be used: it has a character that no host name has"
             raise SendFailed(reason, everything=True) from error
 
-    async def _exchange(self, to: "Address", headers: Mapping[str, str], body: bytes) -> "Answer":
+    async def _exchange(self, to: Address, headers: Mapping[str, str], body: bytes) -> Answer:
         """As curl does: a tunnel for TLS only, since proxies allow none to port 80."""
-        from holdfast.http_client import address, exchange, forwarded, tunnel
-
         if not self.proxy:
             over = await connect(to.host, to.port)
             return await exchange(to, "POST", headers, body, over=over, context=self.context)
@@ -213,7 +215,7 @@ def why(error: OSError) -> str:
     return error.strerror or type(error).__name__
 
 
-def failure(answer: "Answer") -> SendFailed:
+def failure(answer: Answer) -> SendFailed:
     """What a status other than 2xx means."""
     status = answer.status
     if status in _REFUSED:
@@ -236,5 +238,5 @@ def retry_after(headers: Mapping[str, str]) -> float:
         return float(value[:9])
     try:
         return wall_seconds(clock.wall_time(), parsedate_to_datetime(value).isoformat())
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return 0.0

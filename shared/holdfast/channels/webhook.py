@@ -49,7 +49,7 @@ class WebhookChannel(UrlSection, frozen=True, kw_only=True, tag="webhook"):
         """The host, and whether requests are signed."""
         return super().described() + (", signed" if self.has("signing_secret") else "")
 
-    def open(self, secrets: Path) -> "Webhook":
+    def open(self, secrets: Path) -> Webhook:
         """The sender."""
         return Webhook(self, secrets)
 

@@ -6,6 +6,8 @@ import socket
 from datetime import datetime
 from typing import NamedTuple
 
+lazy from cryptography import x509
+
 from holdfast.checks.names import resolve
 from holdfast.checks.tcp import connect
 from holdfast.http_client import unverified
@@ -45,8 +47,6 @@ async def shown(host: str, port: int, name: str | None = None) -> bytes | None:
 
 async def served(host: str, port: int) -> Certificate | None:
     """Describe the certificate of a TLS port; None if there is none that can be read."""
-    from cryptography import x509  # slow to load
-
     if (der := await shown(host, port)) is None:
         return None
     try:
@@ -57,7 +57,7 @@ async def served(host: str, port: int) -> Certificate | None:
             if isinstance(extension.value, x509.SubjectAlternativeName):
                 names.update(map(str.lower, extension.value.get_values_for_type(x509.DNSName)))
         self_signed = certificate.issuer == certificate.subject
-    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
         return None
     own = {"localhost", socket.gethostname().partition(".")[0].lower()}
     return Certificate(
@@ -83,8 +83,6 @@ def worse(ours: Certificate, productions: Certificate) -> str:
 
 def term_of(content: bytes) -> Term | None:
     """Return the term that ends first in a certificate, a chain or a revocation list. Pure."""
-    from cryptography import x509  # slow to load
-
     with contextlib.suppress(ValueError):
         if b"-----BEGIN X509 CRL" in content:
             revoked = x509.load_pem_x509_crl(content)

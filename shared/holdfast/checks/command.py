@@ -29,7 +29,7 @@ class Setting:
     """Takes the output of a check that fails. No result quotes that output."""
 
     @classmethod
-    def of(cls, config: Resource, group: str, resource: str, epoch: int, node: str) -> "Setting":
+    def of(cls, config: Resource, group: str, resource: str, epoch: int, node: str) -> Setting:
         """For one start of a resource. Its `limits` are sized for the service, and do not apply."""
         environment, log = of_resource(group, resource, epoch, node), ProgramLog(group, resource)
         if not isinstance(config, ProgramSection):

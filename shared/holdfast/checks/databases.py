@@ -98,7 +98,7 @@ async def _ask(
         return unconnected(check.host, check.port, error)
     except EOFError:
         return CheckResult(ok=False, reason=f"{server}: the connection was closed")
-    except (OtherProtocol, asyncio.LimitOverrunError, struct.error):
+    except OtherProtocol, asyncio.LimitOverrunError, struct.error:
         return CheckResult(ok=False, reason=f"{server}: the reply is not in {name}'s protocol")
     finally:
         if plain is not None:

@@ -97,7 +97,7 @@ class Own:
     published: Callable[[bytes], str] = lambda _: ""
 
     @classmethod
-    def of(cls, config: Resource, setting: Setting) -> "Own | None":
+    def of(cls, config: Resource, setting: Setting) -> Own | None:
         """None if the resource has checks, a watcher of its kind, or no probe."""
         commands = config if isinstance(config, CommandResource) else config.commands()
         if commands is None or config.checks or registry.complete(config):

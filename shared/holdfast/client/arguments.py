@@ -52,7 +52,7 @@ def local_time(time: str) -> str:
     """A time of the record for people: local, to the minute, as `--since` reads it again."""
     try:
         return datetime.fromisoformat(time).astimezone().isoformat(" ", "minutes")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return ""
 
 

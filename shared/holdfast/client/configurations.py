@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Iterable
-from typing import TypeVar
 
 import msgspec
 
@@ -29,7 +28,6 @@ from holdfast.wire.configurations import (
     PlaceRequest,
 )
 
-_T = TypeVar("_T")
 APPLY_TIMEOUT = 10.0
 """Seconds; storing one may have to wait for an election of the store."""
 FETCH_TIMEOUT = 4.0
@@ -110,13 +108,13 @@ async def fetch_service_keys(bus: Bus) -> KeyList | None:
     return await _fetch_list(bus, ConfigurationRequest(service_keys=True), KeyList)
 
 
-async def _fetch_list(bus: Bus, request: ConfigurationRequest, kind: type[_T]) -> _T | None:
+async def _fetch_list[T](bus: Bus, request: ConfigurationRequest, kind: type[T]) -> T | None:
     reply = await _request(bus, request)
     if isinstance(reply, Refused):
         return None
     try:
         return msgspec.json.decode(unpack(reply.packed), type=kind)
-    except (NotApplicable, msgspec.DecodeError):
+    except NotApplicable, msgspec.DecodeError:
         return None
 
 

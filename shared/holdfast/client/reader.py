@@ -21,9 +21,7 @@ FIRST_WITHIN = 30.0
 MAX_WAITING = 1000
 
 
-async def live_events(
-    folder: Path, listening: Callable[[str], None]
-) -> AsyncGenerator[bytes, None]:
+async def live_events(folder: Path, listening: Callable[[str], None]) -> AsyncGenerator[bytes]:
     """Every event from now on, once from each server. Raises HoldfastError.
 
     A reader may not read the record to catch up after the loss of its server, so all servers are
@@ -67,7 +65,7 @@ def _buses(folder: Path) -> list[Bus]:
 
 async def _listen(
     bus: Bus,
-    heard: "asyncio.Queue[bytes | BaseException]",
+    heard: asyncio.Queue[bytes | BaseException],
     connected: asyncio.Event,
     listening: Callable[[str], None],
 ) -> None:

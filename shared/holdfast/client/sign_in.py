@@ -118,7 +118,7 @@ def claim_of(
     try:
         claim = msgspec.json.decode(base64.urlsafe_b64decode(body + "=="), type=Claim)
         signature = base64.b64encode(bytes.fromhex(signature)).decode()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     keys = [key for user, key in signers if user == claim.signer]
     signed = any(fits(_signed(cluster, body), key=key, signature=signature) for key in keys)

@@ -6,6 +6,7 @@ from typing import IO, Any
 
 from rich import console
 from rich.segment import Segment
+lazy import msgspec
 
 from holdfast.local.printing import Guarded, visible
 
@@ -58,8 +59,6 @@ def warn(text: str, style: str = "yellow") -> None:
 
 def print_json(value: object = None, /, **more: object) -> None:
     """Print the result of `--json` as one line. `more` are keys beside those of the value."""
-    import msgspec  # `--help` does without
-
     document = msgspec.to_builtins(value or {}) | more if more else value
     try:
         line = msgspec.json.encode(document).decode()

@@ -16,6 +16,7 @@ from msgspec import inspect
 from holdfast.config.problem import Problem, closest, did_you_mean
 from holdfast.config.scalars import NAME_PATTERN, Misfit, called, scalar
 from holdfast.parsing.text import plain
+lazy from holdfast.config.model import ClusterFile
 
 _CURES = {
     "cluster.voters": "name three places or a larger odd number, such as two nodes and a witness",
@@ -256,8 +257,6 @@ def _known_elsewhere(name: str, fields: dict[str, Any]) -> str:
 @cache
 def _every_key() -> dict[str, tuple[str, ...]]:
     """Where each key of the cluster file may stand: `[groups.<name>]`."""
-    from holdfast.config.model import ClusterFile
-
     found: dict[str, dict[str, None]] = {}
 
     def walk(kind: inspect.Type, key: str) -> None:

@@ -77,7 +77,7 @@ class TomlFile:
         if not _NOT_UTF8.search(self._text):
             try:
                 return tomllib.loads(self._text)
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 pass  # whether it is one that a person takes for TOML is seen below
         text = ordinary(self._text).text
         if uncertain := _not_utf8(text):

@@ -102,7 +102,7 @@ def place(
 
 
 @lru_cache(maxsize=64)
-def _solved(search: "_Search") -> Mapping[str, str]:
+def _solved(search: _Search) -> Mapping[str, str]:
     """Remember the answers: the leader asks the same at every tick for as long as a group waits."""
     return search.run()
 

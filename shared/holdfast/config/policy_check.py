@@ -35,7 +35,7 @@ def _zone(cluster: ClusterFile) -> Iterator[Problem]:
     name = cluster.cluster.time_zone
     try:
         time_zone(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         yield Problem(
             key="cluster.time_zone",
             problem=f"no time zone `{name}` is known here",

@@ -164,7 +164,7 @@ def stated_summary_hash(envelope: Envelope) -> str | None:
     """Return the SUMMARY_HASH in an envelope's data, if it has one."""
     try:
         return _summary_hash_decoder.decode(envelope.data).value
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
 
 
@@ -174,7 +174,7 @@ def hash_holds(envelope: Envelope) -> bool:
         return False
     try:
         return compute_hash(envelope) == envelope.hash
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         # Data is only skipped over when an envelope is read; here it proves to be no JSON.
         return False
 

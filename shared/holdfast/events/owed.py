@@ -44,7 +44,7 @@ class Owed(msgspec.Struct, frozen=True, kw_only=True):
     data: dict[str, object]
 
     @classmethod
-    def of(cls, draft: Draft) -> "Owed":
+    def of(cls, draft: Draft) -> Owed:
         """The stored form of a draft."""
         return cls(
             id=draft.id,
@@ -55,7 +55,7 @@ class Owed(msgspec.Struct, frozen=True, kw_only=True):
             data=msgspec.to_builtins(draft.data),
         )
 
-    def at(self, revision: int) -> "Owed":
+    def at(self, revision: int) -> Owed:
         """With the revision that its write got, which the writer could not know."""
         if self.data.get("revision") != 0:
             return self
@@ -65,7 +65,7 @@ class Owed(msgspec.Struct, frozen=True, kw_only=True):
         """None if this version cannot read the data."""
         try:
             data = msgspec.convert(self.data, event_types()[self.type])
-        except (KeyError, msgspec.ValidationError):
+        except KeyError, msgspec.ValidationError:
             return None
         return Draft(
             id=self.id, data=data, entity=self.entity, incident=self.incident, cause=self.cause

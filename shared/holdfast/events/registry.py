@@ -1,7 +1,6 @@
 """Which event types exist. A type registers itself where it is defined, with `@event(name)`."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 
@@ -13,16 +12,15 @@ class EventData(Bounded, frozen=True, kw_only=True):
     """Base of every event's data. Fields are only ever added, with defaults."""
 
 
-_Data = TypeVar("_Data", bound=type[EventData])
 _by_type: dict[str, type[EventData]] = {}
 _names: dict[type[EventData], tuple[str, int]] = {}
 _decoders: dict[str, msgspec.json.Decoder[EventData]] = {}
 
 
-def event(name: str, version: int = 1) -> Callable[[_Data], _Data]:
+def event[Data: type[EventData]](name: str, version: int = 1) -> Callable[[Data], Data]:
     """Register a data struct as `holdfast.<name>.v<version>`, published on `ha.events.<name>`."""
 
-    def register(cls: _Data) -> _Data:
+    def register(cls: Data) -> Data:
         type_name = f"holdfast.{name}.v{version}"
         assert "." not in name, name
         assert type_name not in _by_type, type_name

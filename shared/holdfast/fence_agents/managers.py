@@ -67,7 +67,7 @@ async def power(login: Login, guest: str, *, proxmox: bool, discard: bool = Fals
             return await (_proxmox(login, guest) if proxmox else _vcenter(login, guest, discard))
     except (_Refused, OSError, http_client.NoAnswer) as error:
         why = str(error) or f"no answer within {login.timeout:g} s"
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         why = "the answer is not understood"
     cure = "check the device's address, TLS options and the rights of its user"
     problem = f"cannot tell whether {guest} is suspended ({why[:120]}): {cure}"

@@ -367,5 +367,5 @@ def _instant(envelope: Envelope) -> datetime:
     """The wall time, for display; nonsense becomes the beginning of time rather than an error."""
     try:
         return datetime.fromisoformat(envelope.time).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return datetime.fromtimestamp(0, UTC)

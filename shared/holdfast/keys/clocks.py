@@ -25,7 +25,7 @@ class Clock(msgspec.Struct, frozen=True):
         """Return whether the clock is certainly more than `limit` seconds off."""
         return abs(self.ahead) - self.error > limit
 
-    def against(self, other: "Clock") -> "Clock":
+    def against(self, other: Clock) -> Clock:
         """Return this clock as it compares with another one."""
         return Clock(self.ahead - other.ahead, self.error + other.error)
 

@@ -143,7 +143,7 @@ def fits(signed: str, *, key: str, signature: str) -> bool:
     """Whether whoever has the key signed this text."""
     try:
         _public(key).verify(base64.b64decode(signature, validate=True), signed.encode())
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 
@@ -152,7 +152,7 @@ def lately(signed_at: str, now: datetime) -> bool:
     """Whether something that was signed then still counts."""
     try:
         age = (now - datetime.fromisoformat(signed_at)).total_seconds()
-    except (ValueError, TypeError):  # no time, or one without a zone
+    except ValueError, TypeError:  # no time, or one without a zone
         return False
     return abs(age) <= LASTS
 

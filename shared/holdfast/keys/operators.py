@@ -5,7 +5,6 @@ restart. A key folder that 0.1.0 stored has only `public_keys.json`, and is read
 """
 
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -23,7 +22,6 @@ SHARED = "shared"
 """The name of that key until it is given to a person."""
 USER_FILE = "user"
 """Beside a personal key: the name of its bus user."""
-_T = TypeVar("_T")
 
 
 class OperatorsUnreadable(HoldfastError):
@@ -123,7 +121,7 @@ def own_user(secrets: Path) -> str:
     path = secrets / OPERATOR / USER_FILE
     try:
         return text.key_in(path).decode()
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return OPERATOR  # a folder that cannot be entered is reported with its key
     except (OSError, UnicodeDecodeError) as error:
         cure = "copy your folder of `holdfast operator add` again"
@@ -152,7 +150,7 @@ def user_of(entry: str) -> str:
     return entry.partition("+")[0]
 
 
-def _decoded(path: Path, kind: type[_T], *, optional: bool) -> _T | None:
+def _decoded[T](path: Path, kind: type[T], *, optional: bool) -> T | None:
     try:
         return msgspec.json.decode(text.key_in(path), type=kind)
     except (OSError, msgspec.DecodeError, text.TextError) as error:

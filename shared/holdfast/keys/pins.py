@@ -9,6 +9,8 @@ import logging
 from pathlib import Path
 
 import msgspec
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from holdfast.errors import HoldfastError
 from holdfast.parsing import text
@@ -59,9 +61,6 @@ class Pins(msgspec.Struct, frozen=True, kw_only=True):
 def pin_of(certificate: bytes) -> str:
     """The pin of a certificate in PEM, or in DER as from `getpeercert(True)`. Raises ValueError."""
     # Loading it takes a tenth of a second or more, which a service that starts saves.
-    from cryptography import x509
-    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-
     der = certificate.startswith(b"\x30\x82")
     load = x509.load_der_x509_certificate if der else x509.load_pem_x509_certificate
     key = load(certificate).public_key()
@@ -75,7 +74,7 @@ def read(secrets: Path) -> Pins | None:
     path = secrets / FILE
     try:
         return msgspec.json.decode(text.key_in(path), type=Pins)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (OSError, msgspec.DecodeError, text.TextError) as error:
         raise PinsUnreadable(
@@ -92,7 +91,7 @@ def system_token(secrets: Path) -> str | None:
         return text.key_in(path).decode()
     except FileNotFoundError:
         return None
-    except (OSError, ValueError, text.TextError):
+    except OSError, ValueError, text.TextError:
         cure = "copy it from the folder of `holdfast init`; `holdfast deploy` does so"
         # The cause could quote the password.
         raise PinsUnreadable("cannot be read", place=str(path), cure=cure) from None

@@ -64,7 +64,7 @@ def problem(data: OperatorRequest | IncidentAcknowledged, cluster: str, entity: 
         return f"the signature is not by {proof.key}"
     try:
         request = msgspec.json.decode(proof.body, type=Described | AcknowledgeRequest)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return "what was signed is no request that this version knows"
     if not _says(data, entity, request):
         return "what was signed is not what the event says"

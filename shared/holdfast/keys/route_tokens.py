@@ -39,6 +39,6 @@ def read(secrets: Path) -> RouteTokens:
     except OSError as error:
         problem = f"cannot be read: {error.strerror}"
         raise HoldfastError(problem, place=str(path), cure=cure) from error
-    except (ValueError, TextError):
+    except ValueError, TextError:
         # The cause could quote a token.
         raise HoldfastError("holds no route token", place=str(path), cure=cure) from None

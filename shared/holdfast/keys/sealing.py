@@ -49,7 +49,7 @@ def unseal(sealed: bytes, secret: bytes) -> bytes:
     sender, rest = sealed[:_KEY_BYTES], sealed[_KEY_BYTES:]
     try:
         return _cipher(secret, sender, sender + public_key(secret)).decrypt(_NONCE, rest, None)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         problem = "it is encrypted for another key, as after a restart of its receiver"
         raise HoldfastError(problem, place="a message", cure="run the command again") from None
 

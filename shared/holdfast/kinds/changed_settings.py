@@ -2,7 +2,6 @@
 
 import os
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -10,19 +9,17 @@ import msgspec
 from holdfast.local import image
 from holdfast.local.files import replace_durably
 
-_Note = TypeVar("_Note", bound=msgspec.Struct)
-
 
 def _file(kind: type[msgspec.Struct], name: str) -> Path:
     state = Path(os.environ.get("HOLDFAST_STATE") or image.STATE)
     return state / "recovery" / "changed" / f"{kind.__name__}.{quote(name, safe='@')}"
 
 
-def read(kind: type[_Note], name: str) -> _Note | None:
+def read[Note: msgspec.Struct](kind: type[Note], name: str) -> Note | None:
     """The note about a unit or a container; None if there is none that can be read."""
     try:
         return msgspec.json.decode(_file(kind, name).read_bytes(), type=kind)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

@@ -2,17 +2,14 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, Self
+from typing import Annotated, ClassVar, Literal, Self
 
 from msgspec import UNSET, Meta, UnsetType, field
 
 from holdfast.events.fields import Name
 from holdfast.limits import MAX_CHECKS
 from holdfast.sections import DURATION, Command, Port, Positive, Section
-
-if TYPE_CHECKING:
-    from holdfast.kinds.command.section import CommandResource
-
+lazy from holdfast.kinds.command.section import CommandResource
 
 _Status = Annotated[int, Meta(ge=100, le=599)]
 _Statuses = Annotated[str, Meta(pattern=r"^[1-5][0-9]{2}(-[1-5][0-9]{2})?$", max_length=7)]
@@ -212,7 +209,7 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """What the resource needs for itself alone. Call `on_node` first."""
         return []
 
-    def commands(self) -> "CommandResource | None":
+    def commands(self) -> CommandResource | None:
         """The commands that start, stop and probe it, if it is of a kind that consists of them."""
         return None
 

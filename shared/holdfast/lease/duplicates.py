@@ -43,14 +43,14 @@ class Seat(msgspec.Struct, frozen=True):
             )
         return ""
 
-    def alone(self, asked: float) -> "Seat":
+    def alone(self, asked: float) -> Seat:
         """A check that began at `asked` met nobody."""
         if self.checked is not None and asked - self.checked >= self.ttl:
             # It stood still for so long that another one may have sat down meanwhile.
             return replace(self, checked=asked, since=asked, other="")
         return replace(self, checked=asked, other="")
 
-    def meets(self, other: str, now: float, *, settled: bool) -> "Seat":
+    def meets(self, other: str, now: float, *, settled: bool) -> Seat:
         """Another voter of this name, in boot `other`, was heard; `settled`: it says that it is."""
         seen = replace(self, checked=now, other=other)
         if self.settled(now) and not settled:

@@ -65,7 +65,7 @@ class HolderState(msgspec.Struct, frozen=True):
         """The part of a long promise that is counted on, as of a ttl."""
         return 1 - self.margin / self.ttl
 
-    def given_back(self, now: float) -> "HolderState":
+    def given_back(self, now: float) -> HolderState:
         """Count on no more than a ttl from now on; to be durable before the next request leaves.
 
         The same object if nothing is to be given back: else votes that are under way would be lost.
@@ -81,7 +81,7 @@ class HolderState(msgspec.Struct, frozen=True):
         proof: FencedOff | None = None,
         lasts: float = 0.0,
         vouched: str = "",
-    ) -> tuple["HolderState", Renew | Claim]:
+    ) -> tuple[HolderState, Renew | Claim]:
         """The next request to every voter: a renewal of our term, or a claim above all we saw.
 
         A term is renewed only while it is valid. Votes may arrive when the belief they would bring
@@ -129,7 +129,7 @@ class HolderState(msgspec.Struct, frozen=True):
             vouched=vouched,
         )
 
-    def on_vote(self, vote: Vote, now: float | None = None) -> "HolderState":
+    def on_vote(self, vote: Vote, now: float | None = None) -> HolderState:
         """Count one vote. Votes of unknown rounds, and repeated ones, change nothing.
 
         `now` is needed for a promise of more than a ttl: it counts only if a majority gave it
@@ -143,7 +143,7 @@ class HolderState(msgspec.Struct, frozen=True):
             return counted if now is None else counted._lasting(vote.round, now)
         return self._heed(vote, round_)
 
-    def release(self, successor: str = "") -> tuple["HolderState", Release]:
+    def release(self, successor: str = "") -> tuple[HolderState, Release]:
         """Stop believing, then tell the voters that nobody need wait for us.
 
         Also how a candidate without a majority gives back the votes of its last claim.
@@ -175,7 +175,7 @@ class HolderState(msgspec.Struct, frozen=True):
             return carries(self.electorate, voters)
         return len(voters) >= majority(self.voters)
 
-    def _count(self, vote: Vote, round_: Round) -> "HolderState":
+    def _count(self, vote: Vote, round_: Round) -> HolderState:
         round_ = replace(round_, granted=round_.granted | {vote.voter})
         if 0 < round_.lasts <= vote.promised:
             round_ = replace(round_, promised=round_.promised | {vote.voter})
@@ -192,7 +192,7 @@ class HolderState(msgspec.Struct, frozen=True):
             valid_until=max(self.valid_until, round_.asked_at + self.ttl - self.margin),
         )
 
-    def _lasting(self, number: int, now: float) -> "HolderState":
+    def _lasting(self, number: int, now: float) -> HolderState:
         """Count on a promise that lasts longer than a ttl, once a majority has given it."""
         round_ = self.rounds[number]
         in_time = now < round_.asked_at + self.ttl - self.margin
@@ -203,7 +203,7 @@ class HolderState(msgspec.Struct, frozen=True):
         until = round_.asked_at + round_.lasts * self._counted
         return replace(self, valid_until=max(self.valid_until, until))
 
-    def _heed(self, vote: Vote, round_: Round) -> "HolderState":
+    def _heed(self, vote: Vote, round_: Round) -> HolderState:
         """A refusal teaches: there is a higher term to go above, or we are ousted."""
         stored = vote.stored
         state = replace(

@@ -400,6 +400,6 @@ def _output(*argv: str) -> str:
     """A program that is slow makes its part late, and so never gives a wrong fact."""
     try:
         done = subprocess.run(argv, input=b"", capture_output=True, timeout=GATHER_WITHIN * 2)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return done.stdout.decode(errors="replace")

@@ -21,7 +21,7 @@ def read_link(path: str) -> str:
     """Return what a link of the host holds; empty if the path is no link."""
     try:
         return os.readlink(image.host_root() + path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

@@ -8,6 +8,8 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+lazy import psutil
+
 from holdfast.local import pidfds
 
 ANY = ("0.0.0.0", "::")
@@ -48,8 +50,6 @@ def blind_to_address(pids: Iterable[int]) -> set[int]:
     Such a socket listens on every address, and does not ask the kernel for each datagram's
     destination. Its answers come from the host's own address, so most clients drop them.
     """
-    import psutil  # recovery also runs without the extra `host`
-
     pids = list(pids)
     served = [one for one in of_processes(pids) if one.protocol == "udp"]
     hears = {one.port: list[bool]() for one in served if one.host in ANY}
@@ -62,7 +62,7 @@ def blind_to_address(pids: Iterable[int]) -> set[int]:
                 for link in psutil.Process(pid).net_connections("udp"):
                     if link.laddr and link.laddr.ip in ANY and link.laddr.port in hears:
                         hears[link.laddr.port].append(_hears_destination(pid, link.fd))
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return set()  # the kernel does not let us see the sockets
     return {port for port, sockets in hears.items() if sockets and not any(sockets)}
 
@@ -80,8 +80,6 @@ def _hears_destination(pid: int, number: int) -> bool:
 
 def of_processes(pids: Iterable[int]) -> list[Listener]:
     """The ports of these processes. Raises psutil.AccessDenied."""
-    import psutil  # recovery also runs without the extra `host`
-
     found = set[Listener]()
     for pid in pids:
         with contextlib.suppress(psutil.NoSuchProcess):

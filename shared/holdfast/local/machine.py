@@ -50,7 +50,7 @@ def in_container() -> bool:
 def _machine_id() -> str:
     try:
         return Path("/etc/machine-id").read_text(encoding="ascii").strip()[:32] or "unknown"
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return "unknown"
 
 

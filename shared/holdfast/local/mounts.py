@@ -147,7 +147,7 @@ def _real(path: str) -> str:
     """The path as the namespace of its mount names it, without links; empty if there is none."""
     try:
         descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     try:
         return os.readlink(f"/proc/self/fd/{descriptor}")

@@ -5,6 +5,7 @@ A Python that was built against old kernel headers, as conda-forge's is, lacks t
 
 import os
 import signal
+lazy import ctypes
 
 _SEND_SIGNAL, _OPEN, _GET_FD = 424, 434, 438
 """The numbers of the system calls, on every architecture but Alpha and MIPS."""
@@ -29,8 +30,6 @@ def descriptor(pidfd: int, number: int) -> int:
 
 
 def _call(*arguments: int) -> int:
-    import ctypes  # not at the top: the fence agent is started for every query
-
     result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments))
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from stat import S_IWUSR
+lazy import ctypes
 
 from holdfast.local import kernel_file
 from holdfast.local.absent import may_be_absent
@@ -70,7 +71,7 @@ def read(pid: int) -> Stat | None:
     """None if there is no such process, or only its zombie."""
     try:
         found = stat(pid)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     return None if found.dead else found
 
@@ -139,8 +140,6 @@ def threads(pid: int) -> list[int]:
 
 def shares(one: int, other: int, what: int) -> bool:
     """Whether the kernel says that two threads share their DESCRIPTORS, or their FOLDERS."""
-    import ctypes  # not at the top: few who read processes need it
-
     if not one or (call := _KCMP.get(os.uname().machine)) is None:
         return False
     return bool(ctypes.CDLL(None).syscall(*map(ctypes.c_long, (call, one, other, what, 0, 0))) == 0)

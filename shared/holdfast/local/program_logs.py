@@ -88,7 +88,7 @@ def _enqueue(file: Path, title: str, output: bytes) -> None:
     try:
         _start_writer()
         _queued.put_nowait((file, heading.encode(errors="replace") + output + b"\n"))
-    except (queue.Full, RuntimeError):  # RuntimeError: no thread can be started
+    except queue.Full, RuntimeError:  # RuntimeError: no thread can be started
         _log.warning("%s: a program's output is not kept, because it cannot be written now", file)
 
 

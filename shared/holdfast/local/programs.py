@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import Any, BinaryIO, cast
+lazy import asyncio
 
 from holdfast import clock
 from holdfast.local import pidfds
@@ -33,7 +34,7 @@ _READ = 1024 * 1024
 # otherwise hang the caller, who waits until the execution succeeded or failed.
 _LAUNCH = ("/bin/sh", "-c", 'exec "$@"', "sh")
 _OF_THE_SHELL = re.compile(r"^sh: (line )?1: (exec: )?")
-_stuck: dict[int, "_Program"] = {}
+_stuck: dict[int, _Program] = {}
 Turn = Callable[[], contextlib.AbstractAsyncContextManager[None]]
 _turn: ContextVar[Turn] = ContextVar("turn", default=contextlib.nullcontext)
 
@@ -124,9 +125,7 @@ async def run(
         return await _finish(program, within)
 
 
-async def _finish(program: "_Program", within: float | None) -> Ended:
-    import asyncio  # not at the top: the kinds' own programs start for every probe
-
+async def _finish(program: _Program, within: float | None) -> Ended:
     loop, dead = asyncio.get_running_loop(), asyncio.Event()
 
     def on_ready() -> None:
@@ -187,7 +186,7 @@ def _start(
     merged: bool,
     most: int,
     options: Mapping[str, Any],
-) -> "_Program | Ended":
+) -> _Program | Ended:
     # Resources share a command when only their environments differ, as those of OCF do.
     key = hash((*command, *sorted((environment or {}).items()), given))
     for other, earlier in list(_stuck.items()):
@@ -225,7 +224,7 @@ class _Program:
     def __init__(
         self,
         key: int,
-        process: "subprocess.Popen[bytes]",
+        process: subprocess.Popen[bytes],
         selector: selectors.EpollSelector,
         given: bytes,
         most: int,

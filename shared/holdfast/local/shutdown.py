@@ -46,7 +46,7 @@ def _on_systemd() -> bool:
 def _holds_our_boot(file: Path) -> bool:
     try:
         return file.read_text(encoding="utf-8").strip() == boot_id()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return False
 
 

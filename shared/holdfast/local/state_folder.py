@@ -33,7 +33,7 @@ class StateFolder:
         self.path = path
         self._lock: int | None = None
 
-    def __enter__(self) -> "StateFolder":
+    def __enter__(self) -> StateFolder:
         try:
             self.path.mkdir(parents=True, exist_ok=True)
             # The descriptor is not inherited, so workloads that outlive us do not hold the lock.

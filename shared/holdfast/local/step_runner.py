@@ -11,14 +11,12 @@ import json  # unlike msgspec's encoder, it carries the undecodable bytes of a f
 import sys
 from asyncio.subprocess import PIPE, Process
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from typing import Any, ParamSpec, TypeVar, get_type_hints
+from typing import Any, get_type_hints
 
 import msgspec
 
 from holdfast.errors import HoldfastError
 
-P = ParamSpec("P")
-R = TypeVar("R")
 NoReply = Callable[[str], HoldfastError]
 """Makes the error for a process that did not start, ended or is late, from the reason."""
 END_WITHIN = 2.0
@@ -84,7 +82,7 @@ class Runner:
         self.process, self._place, self._no_reply = process, place, no_reply
         self.complaint = asyncio.create_task(self._read_complaint())
 
-    async def run(
+    async def run[**P, R](
         self, within: float, step: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
         """Run a step, and wait so many seconds for its result. Raises HoldfastError."""
@@ -108,7 +106,7 @@ class Runner:
             reason = str(error)
         raise self._no_reply(reason)
 
-    def _decode_reply(self, line: bytes, step: Callable[..., R]) -> R:
+    def _decode_reply[R](self, line: bytes, step: Callable[..., R]) -> R:
         reply = json.loads(line)
         if "failed" in reply:
             problem, cure = msgspec.convert(reply["failed"], tuple[str, str])

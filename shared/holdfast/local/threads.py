@@ -13,12 +13,9 @@ import socket
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from concurrent.futures import Executor, Future
-from typing import Any, Generic, TypeVar, TypeVarTuple, cast
+from typing import Any, cast
 
 from holdfast import clock
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
 
 MAX_THREADS = 16
 """For one function, or for the look-ups of one name. Further calls of the same wait."""
@@ -26,7 +23,7 @@ FINISH_WITHIN = 2.0
 """Seconds for which the end of a service waits for calls in progress, such as a write."""
 
 
-def in_thread(call: Callable[[], T]) -> "Future[T]":
+def in_thread[T](call: Callable[[], T]) -> Future[T]:
     """Start `call` in a new thread. The future cannot be cancelled. The caller bounds how many."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
@@ -45,7 +42,7 @@ def in_thread(call: Callable[[], T]) -> "Future[T]":
     return future
 
 
-class SharedCall(Generic[T]):
+class SharedCall[T]:
     """A repeated question that uses one thread at most: while a call hangs, callers share it."""
 
     def __init__(self, call: Callable[[], T]) -> None:
@@ -80,9 +77,9 @@ class Loop(asyncio.SelectorEventLoop):
         )
         self._unfinished: set[asyncio.Future[Any]] = set()
 
-    def run_in_executor(
+    def run_in_executor[*Arguments, T](
         self, executor: Executor | None, func: Callable[[*Arguments], T], *args: *Arguments
-    ) -> "asyncio.Future[T]":
+    ) -> asyncio.Future[T]:
         """Without an executor, in a thread of its own."""
         if executor is not None:
             return super().run_in_executor(executor, func, *args)
@@ -98,7 +95,7 @@ class Loop(asyncio.SelectorEventLoop):
         if self._unfinished:
             await asyncio.wait(self._unfinished, timeout=FINISH_WITHIN)
 
-    async def _call(self, key: Hashable, call: Callable[[], T], *, finish: bool) -> T:
+    async def _call[T](self, key: Hashable, call: Callable[[], T], *, finish: bool) -> T:
         slots = self._slots[key]
         await slots.acquire()
         running = asyncio.wrap_future(in_thread(call), loop=self)

@@ -3,6 +3,8 @@
 import ssl
 from typing import Any
 
+lazy from urllib3.util import ssl_
+
 
 def verifying(*, cafile: str | None = None, cadata: str | None = None) -> ssl.SSLContext:
     """A client's context that trusts the given authorities, else the system's, as curl does.
@@ -21,8 +23,6 @@ def relax_urllib3() -> None:
 
     urllib3 follows Python, and neither Apprise nor the OTLP exporters take a context.
     """
-    from urllib3.util import ssl_
-
     vars(ssl_)["VERIFY_X509_STRICT"] = 0
 
 

@@ -309,7 +309,7 @@ def _written(link: Path, inside: str, theirs: list[Mount], ours: list[Mount]) ->
         return Written(next(iter(candidates), inside), nature_of(inside, lambda: b"\n"), inside)
     try:
         about = link.stat()
-    except (FileNotFoundError, PermissionError):  # following a mapping needs CAP_SYS_ADMIN
+    except FileNotFoundError, PermissionError:  # following a mapping needs CAP_SYS_ADMIN
         return None
     if not stat.S_ISREG(about.st_mode):
         return None

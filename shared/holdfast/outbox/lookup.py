@@ -39,7 +39,7 @@ async def hash_at(bus: Bus, sequence: int, event: Envelope) -> str | None:
     try:
         reply = await jetstream.api(bus, call, {"seq": sequence}, timeout=TIMEOUT)
         return decode_envelope(base64.b64decode(reply["message"].get("data", "")), place=call).hash
-    except (BusError, MalformedEvent):  # the log may have dropped that position
+    except BusError, MalformedEvent:  # the log may have dropped that position
         return (await published(bus, [event])).get(event.id)
 
 

@@ -113,5 +113,5 @@ def _date(text: str, after: datetime | None = None) -> datetime | None:
         if after is not None:
             return _next(found, after)
         return found if found.tzinfo else found.astimezone()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

@@ -1,17 +1,14 @@
 """The small JSON files of a rescue."""
 
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.local.files import replace_durably
 
-T = TypeVar("T")
 
-
-def load(path: Path, kind: type[T]) -> T | None:
+def load[T](path: Path, kind: type[T]) -> T | None:
     """None if there is no such file. Raises HoldfastError."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)

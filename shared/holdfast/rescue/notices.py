@@ -117,7 +117,7 @@ async def _fetch(address: str, port: int | None, patience: float) -> list[Notice
     try:
         line = await read_line(address, patience, port=port)
         return msgspec.json.decode(line, type=list[Notice])[:MOST_NOTICES]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return []
 
 

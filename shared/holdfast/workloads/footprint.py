@@ -45,15 +45,15 @@ class Footprint(msgspec.Struct, frozen=True, kw_only=True):
     devices: frozenset[Device] = frozenset()
     addresses: frozenset[str] = frozenset()
 
-    def __or__(self, other: "Footprint") -> "Footprint":
+    def __or__(self, other: Footprint) -> Footprint:
         names = self.__struct_fields__
         return Footprint(**{name: getattr(self, name) | getattr(other, name) for name in names})
 
-    def __sub__(self, other: "Footprint") -> "Footprint":
+    def __sub__(self, other: Footprint) -> Footprint:
         names = self.__struct_fields__
         return Footprint(**{name: getattr(self, name) - getattr(other, name) for name in names})
 
-    def only_processes(self) -> "Footprint":
+    def only_processes(self) -> Footprint:
         """The parts that hold processes."""
         return Footprint(cgroups=self.cgroups, processes=self.processes, logins=self.logins)
 
@@ -69,7 +69,7 @@ class Footprint(msgspec.Struct, frozen=True, kw_only=True):
         in_groups = any(group.populated() for group in self.workload().cgroups)
         return in_groups or any(map(processes.alive, self.processes))
 
-    def followed(self) -> "Footprint":
+    def followed(self) -> Footprint:
         """With descendants that left its control groups; without what has ended or is empty."""
         workload = self.workload()
         found = processes.related(workload, processes.family(workload))

@@ -238,7 +238,7 @@ class Launcher:
         return await made.answer()
 
 
-def _abandon(making: "asyncio.Future[Gated]") -> None:
+def _abandon(making: asyncio.Future[Gated]) -> None:
     if making.cancelled() or making.exception() is not None:
         return
     made = making.result()

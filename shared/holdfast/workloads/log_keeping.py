@@ -10,7 +10,7 @@ from holdfast.workloads import log_keeper, outliving
 
 _log = logging.getLogger("holdfast.recovery")
 _one_at_a_time = threading.Lock()
-_started: dict[Path, "subprocess.Popen[bytes]"] = {}
+_started: dict[Path, subprocess.Popen[bytes]] = {}
 """Ours, by the folder they keep. One that ended is reaped when the next is needed."""
 
 

@@ -16,7 +16,7 @@ def start(
     name: str,
     environment: Mapping[str, str],
     descriptors: Sequence[int] = (),
-) -> "subprocess.Popen[bytes]":
+) -> subprocess.Popen[bytes]:
     """Run Python in the control group `name` of that folder. Raises OSError. Blocks."""
     started = subprocess.Popen(
         [sys.executable, *arguments],

@@ -3,13 +3,11 @@
 import asyncio
 import signal
 from collections.abc import Awaitable
-from typing import TypeVar
 
 INTERRUPTED = 130
-T = TypeVar("T")
 
 
-async def interruptible(work: Awaitable[T]) -> T:
+async def interruptible[T](work: Awaitable[T]) -> T:
     """The first SIGINT or SIGTERM cancels `work`; an impatient second one does nothing."""
     task = asyncio.ensure_future(work)
 

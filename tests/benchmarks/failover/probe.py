@@ -52,7 +52,7 @@ class Probe:
         ]
 
     @contextlib.contextmanager
-    def looking(self) -> Iterator["Probe"]:
+    def looking(self) -> Iterator[Probe]:
         """Look meanwhile, from the network namespace in which this is called."""
         for thread in self._threads:
             thread.start()

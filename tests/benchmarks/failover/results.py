@@ -74,9 +74,9 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     results: list[Result]
     at_once: int = 1
     repeated: dict[str, str] = {}
-    haproxy: "Measurement | None" = None
+    haproxy: Measurement | None = None
 
-    def completed(self, again: "Measurement") -> "Measurement":
+    def completed(self, again: Measurement) -> Measurement:
         """With the results of a later invocation in the place of their earlier ones."""
         new = {one.name: one for one in again.results}
         return msgspec.structs.replace(

@@ -17,7 +17,7 @@ LOOKS_AGAIN = 10.0
 class Action:
     """One action in flight. Given up, it does nothing more; what it did stays done."""
 
-    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+    def __init__(self, recovery: RecoveryService, actor: Actor, order: RunAction) -> None:
         self._recovery, self._actor, self._order = recovery, actor, order
         self._machine = recovery.world.machines[recovery.place.name]
         self._began = recovery.clock()

@@ -21,7 +21,7 @@ believed, and no software survives that."""
 STALLS_AT_MOST = 20.0
 
 
-def stays_wrong(world: "World") -> None:
+def stays_wrong(world: World) -> None:
     """After the last fault: in some seeds one host never comes back whole."""
     chance, apart = Random(f"what stays of {world.seed}"), Random(f"and then {world.seed}")
     (kind,) = chance.choices(["", "host off", "recovery gone"], [6, 2, 2])
@@ -44,20 +44,20 @@ def stays_wrong(world: "World") -> None:
             _recovery_gone(world, place)
 
 
-def _recovery_gone(world: "World", place: Place) -> None:
+def _recovery_gone(world: World, place: Place) -> None:
     recovery = world.recovery(place.name)
     if recovery is not None:
         world.crash(recovery)
 
 
-def _gone_behind_a_wrong_plug(world: "World", place: Place) -> None:
+def _gone_behind_a_wrong_plug(world: World, place: Place) -> None:
     world.seen["a plug of another outlet"] += 1
     world.note(place, "its fence device is set to another outlet, which is off", fault=True)
     world.fences.lies_off.add(place.name)
     _recovery_gone(world, place)
 
 
-def _stall_at_a_start(world: "World", record: OwnershipRecord) -> None:
+def _stall_at_a_start(world: World, record: OwnershipRecord) -> None:
     """A start is stored, and before its order arrives its host stands still; not its voter."""
     if record.phase != Phase.STARTING or record.owner is None:
         return
@@ -72,14 +72,14 @@ def _stall_at_a_start(world: "World", record: OwnershipRecord) -> None:
 
 
 def _until_its_fence(
-    world: "World", place: Place, stalled: list[Service], record: OwnershipRecord
+    world: World, place: Place, stalled: list[Service], record: OwnershipRecord
 ) -> None:
     if record.phase == Phase.FENCING and record.owner == place.name:
         world.seen["a stall from an order to a fence"] += 1
         _goes_on(world, place, stalled)
 
 
-def _goes_on(world: "World", place: Place, stalled: list[Service]) -> None:
+def _goes_on(world: World, place: Place, stalled: list[Service]) -> None:
     world.on_record = lambda _: None
     for service in stalled:
         if service.frozen:
@@ -88,7 +88,7 @@ def _goes_on(world: "World", place: Place, stalled: list[Service]) -> None:
     world.fences.mode.update(dict.fromkeys(world.fences.devices(place.name), ""))
 
 
-def _can_be_missed(world: "World", name: str) -> bool:
+def _can_be_missed(world: World, name: str) -> bool:
     """Voters without memory need the others to learn from."""
     others = [place for other, place in world.places.items() if other != name]
     voters = [place for place in others if place.name in world.voters]

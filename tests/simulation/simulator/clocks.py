@@ -31,7 +31,7 @@ EXACT = 64
 class WallClocks:
     """The wall clock of each place, and the record with the true time of each event."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._steps: dict[str, tuple[list[float], list[float]]] = {}
         self._record: list[tuple[float, str, Draft]] = []
@@ -47,7 +47,7 @@ class WallClocks:
         times, errors = self._steps[place]
         return errors[bisect(times, now)]
 
-    def read(self, service: "Service") -> Clocks:
+    def read(self, service: Service) -> Clocks:
         """Stand in for `clock.read`."""
         now, place = self._world.engine.now, service.place
         wall_time = MIDNIGHT + now + self.error(place.name, now)
@@ -58,7 +58,7 @@ class WallClocks:
         source = source.replace("/decider", "/failover_decider")
         self._record.append((round(self._world.engine.now * EXACT) / EXACT, source, draft))
 
-    def publish(self, decider: "Service", state: State) -> None:
+    def publish(self, decider: Service, state: State) -> None:
         """Record the states and incidents that a leader's publisher would."""
         if not (state.leading and state.records_loaded):
             return

@@ -14,7 +14,7 @@ AGAIN = 0.1
 class DeadMan:
     """Part of the hands' process: it dies and stands still with them."""
 
-    def __init__(self, recovery: "RecoveryService") -> None:
+    def __init__(self, recovery: RecoveryService) -> None:
         self._recovery = recovery
         self._kill_at = 0.0
         self.armed_late_at: float | None = None

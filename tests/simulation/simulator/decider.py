@@ -97,7 +97,7 @@ class DeciderService(Service):
 
     slot, title = "decider", "failover_decider"
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         super().__init__(world, place)
         terms = (
             None if place.votes is None else msgspec.json.decode(place.votes, type=list[LeaseTerm])
@@ -295,7 +295,7 @@ class DeciderService(Service):
         self.place.lose_votes()
         self._learn()
 
-    def teach(self, asker: "DeciderService") -> None:
+    def teach(self, asker: DeciderService) -> None:
         """A voter without memory asks for ours."""
         terms = teach(self.voter, self.clock())
         self.world.network.reply(self.place.name, asker, asker.taught, asker._taught[0], terms)

@@ -31,7 +31,7 @@ class _Asked:
 class EarlyQuestions:
     """One decider's, as `FenceRuns` holds them. Only devices that work answer early."""
 
-    def __init__(self, decider: "DeciderService") -> None:
+    def __init__(self, decider: DeciderService) -> None:
         self._decider, self._world = decider, decider.world
         self._last: dict[str, early.Question] = {}
         self._open: dict[str, _Asked] = {}

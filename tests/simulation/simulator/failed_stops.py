@@ -26,7 +26,7 @@ Isolate = Callable[[list[str], float], None]
 class FailedStops:
     """Part of the faults of a seed without fence devices."""
 
-    def __init__(self, world: "World", ask: Callable[[GroupAsked], None], isolate: Isolate) -> None:
+    def __init__(self, world: World, ask: Callable[[GroupAsked], None], isolate: Isolate) -> None:
         self._world, self._ask, self._isolate = world, ask, isolate
         self._chance = Random(f"failed stops of {world.seed}")
 

@@ -25,7 +25,7 @@ ANSWERED_WITHIN = 30.0
 """True seconds."""
 
 
-def plan(world: "World") -> None:
+def plan(world: World) -> None:
     """A few faults, of one host or of all at about the same time. Some never end."""
     if world.seed not in SEEDS or (world.guests.groups and world.seed % 5):
         return
@@ -41,7 +41,7 @@ def plan(world: "World") -> None:
     world.rests_from = max(world.rests_from, LAST_CHANGE + ANSWERED_WITHIN)
 
 
-def _set(world: "World", subject: Subject, state: Health) -> None:
+def _set(world: World, subject: Subject, state: Health) -> None:
     machine = world.machines[subject.node]
     machine.layers[subject] = state
     world.note(machine.place, f"{subject.probe} is {state}", fault=state is Health.FAILED)

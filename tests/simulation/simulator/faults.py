@@ -39,7 +39,7 @@ BIRTH_SEED = 2_000_000_011
 class Faults:
     """Injects faults into one world; `end` takes back whatever is still wrong."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world, self._chance = world, world.chance
         self.counts: Counter[str] = Counter()
         self._apart = Random(f"devices of {world.seed}")

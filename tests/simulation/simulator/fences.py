@@ -28,7 +28,7 @@ Outcome = Literal["off", "on", "failed"]
 class Fences:
     """One device per host. `mode` of a host is empty while its device works."""
 
-    def __init__(self, world: "World", chance: Random) -> None:
+    def __init__(self, world: World, chance: Random) -> None:
         self._world, self._chance = world, chance
         self.mode: dict[str, str] = {}
         self.lies_off: set[str] = set()
@@ -45,7 +45,7 @@ class Fences:
         """Somebody switches the host on: all its outlets have power."""
         self._cut.pop(node, None)
 
-    def end_overtaken(self, asker: "DeciderService") -> None:
+    def end_overtaken(self, asker: DeciderService) -> None:
         """Kill the agents whose order does not stand any more, as the shell does."""
         if not self._running:
             return
@@ -56,7 +56,7 @@ class Fences:
                 why = "the order expired before the agent finished"
                 self._world.engine.after(0.0, self._tell, asker, run, 0.0, "failed", why)
 
-    def run(self, asker: "DeciderService", run: RunFence) -> None:
+    def run(self, asker: DeciderService, run: RunFence) -> None:
         """One run of the agent, `off` with the `status` that must follow it."""
         node = run.node
         self._world.invariants.on_fence(asker, run)
@@ -85,7 +85,7 @@ class Fences:
             case _:
                 after(took, self._act, asker, run, took)
 
-    def _run_level(self, asker: "DeciderService", run: RunFence) -> None:
+    def _run_level(self, asker: DeciderService, run: RunFence) -> None:
         """Two outlets of one level: off, one after the other, and then a look at both."""
         took = 0.0
         for device in self.devices(run.node):
@@ -93,7 +93,7 @@ class Fences:
             took += slow.get(self.mode.get(device, ""), self._chance.uniform(0.05, 0.4))
         self._world.engine.after(took, self._act_on_level, asker, run, took)
 
-    def _act_on_level(self, asker: "DeciderService", run: RunFence, took: float) -> None:
+    def _act_on_level(self, asker: DeciderService, run: RunFence, took: float) -> None:
         if not self._runs(asker, run):
             return
         node = run.node
@@ -117,7 +117,7 @@ class Fences:
             outcome = "failed" if outcome != "off" else outcome
         self._say(asker, run, took, outcome, f"its outlets say {answers}")
 
-    def _act(self, asker: "DeciderService", run: RunFence, took: float) -> None:
+    def _act(self, asker: DeciderService, run: RunFence, took: float) -> None:
         if not self._runs(asker, run):
             return
         node, mode = run.node, self.mode.get(run.node, "")
@@ -130,23 +130,23 @@ class Fences:
             outcome = "failed"
         self._say(asker, run, took, outcome, said)
 
-    def _runs(self, asker: "DeciderService", run: RunFence) -> bool:
+    def _runs(self, asker: DeciderService, run: RunFence) -> bool:
         """Whether the agent was not killed before it came to its work."""
         return self._running.get((asker, run.node)) is run
 
-    def _power_off(self, asker: "DeciderService", run: RunFence, why: str) -> None:
+    def _power_off(self, asker: DeciderService, run: RunFence, why: str) -> None:
         self._world.invariants.on_power_cut(asker, run)
         self._world.power_off(self._world.places[run.node], why)
 
     def _say(
-        self, asker: "DeciderService", run: RunFence, took: float, outcome: Outcome, why: str
+        self, asker: DeciderService, run: RunFence, took: float, outcome: Outcome, why: str
     ) -> None:
         if self._runs(asker, run):
             del self._running[asker, run.node]
             self._tell(asker, run, took, outcome, why)
 
     def _tell(
-        self, asker: "DeciderService", run: RunFence, took: float, outcome: Outcome, why: str
+        self, asker: DeciderService, run: RunFence, took: float, outcome: Outcome, why: str
     ) -> None:
         node, action = run.node, run.action
         done = FenceDone(node, run.boot, action, outcome, "fence_simulated", why, took)

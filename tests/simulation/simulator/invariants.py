@@ -55,7 +55,7 @@ SIDE_EFFECTS = {Phase.STARTING: "start", Phase.STOPPING: "stop"}
 class Invariants:
     """Watches the whole world; raises Violation."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._policies = PolicyInvariants(world)
         self._ballots: dict[str, dict[tuple[str, str], dict[str, float]]] = {}
@@ -92,13 +92,13 @@ class Invariants:
         lists = filter(None, [self._world.file.cluster.voters, self._world.next_voters])
         return any(2 * len(fresh & {*voters}) > len(voters) for voters in lists)
 
-    def _must_lead(self, decider: "DeciderService", what: str) -> None:
+    def _must_lead(self, decider: DeciderService, what: str) -> None:
         if not self._supported(LEADER_LEASE, decider.place, self._world.timing.leader_ttl):
             raise Violation("I3", f"{decider.place.name} {what} without a majority behind it")
 
     # --- deciders -------------------------------------------------------------------------
 
-    def on_decided(self, decider: "DeciderService", happened: Input, effects: list[Effect]) -> None:
+    def on_decided(self, decider: DeciderService, happened: Input, effects: list[Effect]) -> None:
         """One leader at a time, its effects allowed, its steps idempotent."""
         state = decider.state
         if effects and state.leading and state.leadership.valid(decider.clock()):
@@ -121,7 +121,7 @@ class Invariants:
                 kind = type(happened).__name__
                 raise Violation("I8", f"{kind} at {decider.place.name} repeated: {more or 'state'}")
 
-    def _alone(self, decider: "DeciderService") -> None:
+    def _alone(self, decider: DeciderService) -> None:
         for name in self._world.voters:
             other = self._world.decider(name)
             if other is None or other is decider or not other.state.leading:
@@ -149,7 +149,7 @@ class Invariants:
         if action != order.action:
             raise Violation("I9", f"{order.action} is not what {stored.phase} calls for")
 
-    def on_power_cut(self, asker: "DeciderService", run: RunFence) -> None:
+    def on_power_cut(self, asker: DeciderService, run: RunFence) -> None:
         """I6 where it acts: no boot is cut off that the order does not name, if that is known."""
         known, boot = asker.state.nodes[run.node].boot, self._world.places[run.node].boot
         if asker.alive and known == boot != run.boot:
@@ -157,7 +157,7 @@ class Invariants:
         if asker.alive and asker.clock() > run.not_after + self._world.slowest_tick:
             raise Violation("I6", f"an order to cut off {run.node} acts after its expiry")
 
-    def on_fence(self, asker: "DeciderService", run: RunFence) -> None:
+    def on_fence(self, asker: DeciderService, run: RunFence) -> None:
         """I3, I6 and I9 of a fence order."""
         node, boot = run.node, run.boot
         if run.action != "off":
@@ -173,7 +173,7 @@ class Invariants:
         self._not_in_vain(asker, node, records)
 
     def _not_in_vain(
-        self, asker: "DeciderService", node: str, records: list[OwnershipRecord]
+        self, asker: DeciderService, node: str, records: list[OwnershipRecord]
     ) -> None:
         """Unless an operator allows it, some other node of its groups is heard and has a lease."""
         views, groups = asker.state.nodes, asker.state.cluster.groups
@@ -183,7 +183,7 @@ class Invariants:
         if not any(one and one.lease_valid for one in heard) and not suspicion.allowed:
             raise Violation("in vain", f"{node} is fenced, and no other node can run its groups")
 
-    def _not_too_many(self, asker: "DeciderService", node: str) -> None:
+    def _not_too_many(self, asker: DeciderService, node: str) -> None:
         """I6: mass fencing is held, unless an operator allows it."""
         now, window = self._world.engine.now, 0.98 * self._world.file.cluster.fence_window
         mine = {n: at for n, at in self._offs.get(asker, {}).items() if now - at < window}
@@ -297,8 +297,8 @@ class Invariants:
 
     def on_recovery(
         self,
-        recovery: "RecoveryService",
-        actor: "Actor",
+        recovery: RecoveryService,
+        actor: Actor,
         event: RecoveryInput,
         effects: list[RecoveryEffect],
     ) -> None:
@@ -335,7 +335,7 @@ class Invariants:
         """A lost disk takes the highest epochs with it."""
         self._epochs = {key: e for key, e in self._epochs.items() if key[0] != place.name}
 
-    def on_action(self, recovery: "RecoveryService", actor: "Actor", action: RunAction) -> None:
+    def on_action(self, recovery: RecoveryService, actor: Actor, action: RunAction) -> None:
         """I9: what touches the machine is in the journal first. I10: it stops nothing unbidden."""
         if action.verb == "verify":
             return
@@ -346,7 +346,7 @@ class Invariants:
         if action.verb == "stop":
             self._workloads.on_stop(recovery, actor, action)
 
-    def on_dead_man(self, recovery: "RecoveryService") -> None:
+    def on_dead_man(self, recovery: RecoveryService) -> None:
         """I10 of the last resort."""
         self._workloads.on_dead_man(recovery)
 

@@ -40,7 +40,7 @@ class Process:
 class Machine:
     """A host's processes. `moods` is how its workloads behave at present."""
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         self.world, self.place = world, place
         self.processes: list[Process] = []
         config = world.file.nodes[place.name]
@@ -127,7 +127,7 @@ class MonitorService(Service):
 
     slot = title = "monitor"
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         super().__init__(world, place)
         self._state = signals.State(observer=place.name)
         self._watched: dict[tuple[str, str], WatchedResource] = {}

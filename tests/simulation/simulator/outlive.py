@@ -29,12 +29,12 @@ ORDERED = ("start", "stop")
 class Workloads:
     """Why hands may stop what runs. `ordered` are the stored records by the id of their step."""
 
-    def __init__(self, world: "World", ordered: dict[str, OwnershipRecord]) -> None:
+    def __init__(self, world: World, ordered: dict[str, OwnershipRecord]) -> None:
         self._world, self._ordered = world, ordered
         self._excused: set[tuple[str, str, str, float]] = set()
         """Work that a lapsed lease or a dead process began: its boot, group, kind and time."""
 
-    def on_turn(self, recovery: "RecoveryService", actor: "Actor", event: Input) -> None:
+    def on_turn(self, recovery: RecoveryService, actor: Actor, event: Input) -> None:
         """Remember work that began for a reason that is true."""
         work = actor.state.work
         if work is None:
@@ -54,7 +54,7 @@ class Workloads:
         if excused:
             self._excused.add(_name(recovery, actor, work))
 
-    def on_stop(self, recovery: "RecoveryService", actor: "Actor", action: RunAction) -> None:
+    def on_stop(self, recovery: RecoveryService, actor: Actor, action: RunAction) -> None:
         """A stop begins. It may, if nothing runs; else somebody must have wanted it."""
         work, order = actor.state.work, actor.state.order
         assert work is not None
@@ -74,20 +74,20 @@ class Workloads:
         if work.kind == "lease":
             self._world.seen["self-stop"] += 1
 
-    def on_dead_man(self, recovery: "RecoveryService") -> None:
+    def on_dead_man(self, recovery: RecoveryService) -> None:
         """The dead man's switch is about to kill what it holds."""
         if self._lasts(recovery, self._world.timing.kill_before):
             raise Violation(
                 "I10", f"{recovery.place.name} kills its workloads while its lease lasts"
             )
 
-    def _runs(self, recovery: "RecoveryService", actor: "Actor", resource: str) -> bool:
+    def _runs(self, recovery: RecoveryService, actor: Actor, resource: str) -> bool:
         machine = self._world.machines[recovery.place.name]
         return any(process.resource == resource for process in machine.of(actor.state.group))
 
-    def _lasts(self, recovery: "RecoveryService", before_its_end: float) -> bool:
+    def _lasts(self, recovery: RecoveryService, before_its_end: float) -> bool:
         return recovery.clock() < recovery.holder.valid_until - before_its_end
 
 
-def _name(recovery: "RecoveryService", actor: "Actor", work: Job) -> tuple[str, str, str, float]:
+def _name(recovery: RecoveryService, actor: Actor, work: Job) -> tuple[str, str, str, float]:
     return recovery.place.boot, actor.state.group, work.kind, work.began

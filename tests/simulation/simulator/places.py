@@ -21,7 +21,7 @@ class Service:
     title = ""
     """The service's name outside of the simulator."""
 
-    def __init__(self, world: "World", place: "Place") -> None:
+    def __init__(self, world: World, place: Place) -> None:
         self.world, self.place = world, place
         self.alive = True
         self.frozen = 0

@@ -33,7 +33,7 @@ class PolicyBroken(Exception):
 class PolicyInvariants:
     """Watches decisions; raises PolicyBroken."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._seen: set[str] = set()
         self._asked: set[str] = set()

@@ -79,7 +79,7 @@ class RecoveryService(Service):
 
     slot = title = "recovery"
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         super().__init__(world, place)
         timing = world.timing
         self.dead_man = DeadMan(self)
@@ -149,7 +149,7 @@ class RecoveryService(Service):
 
     # --- groups ---------------------------------------------------------------------------
 
-    def turn(self, actor: Actor, event: Input, asker: "DeciderService | None" = None) -> None:
+    def turn(self, actor: Actor, event: Input, asker: DeciderService | None = None) -> None:
         """One step of a group's core, and what follows from it."""
         if not self.alive:
             return
@@ -176,7 +176,7 @@ class RecoveryService(Service):
         if self.has_watchdog and self.alive and not self._owns():
             self.watchdog.idle()
 
-    def _carry_out(self, actor: Actor, effect: Effect, asker: "DeciderService | None") -> None:
+    def _carry_out(self, actor: Actor, effect: Effect, asker: DeciderService | None) -> None:
         match effect:
             case Emit(draft):
                 self.world.emitted(self.place, self.slot, draft)
@@ -196,7 +196,7 @@ class RecoveryService(Service):
                     order = self._order
                     self.world.network.reply(self.place.name, asker, asker.answered, order, reply)
 
-    def order(self, order: Order, asker: "DeciderService") -> None:
+    def order(self, order: Order, asker: DeciderService) -> None:
         """An order arrives."""
         self._order = order
         actor = self.actors[order.group]
@@ -428,7 +428,7 @@ class RecoveryService(Service):
             arrival=arrival.move if (arrival := state.held_arrival()) else msgspec.UNSET,
         )
 
-    def look(self, group: str, asker: "DeciderService") -> None:
+    def look(self, group: str, asker: DeciderService) -> None:
         """Could this node run it, or stop it?"""
         actor, programs = self.actors[group], self.world.programs
         assert programs is not None

@@ -55,7 +55,7 @@ class Result:
     rest_after: float = 0.0
 
 
-def run(seed: int, tape: "Tape | None" = None) -> Result:
+def run(seed: int, tape: Tape | None = None) -> Result:
     """Play one seed. Deterministic: the seed is the whole history."""
     world = World(seed, tape)
     faults = Faults(world)

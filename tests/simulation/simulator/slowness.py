@@ -56,7 +56,7 @@ def with_limits(file: ClusterFile, seed: int) -> ClusterFile:
 class Spell:
     """The time for which one process does not answer. `began` and `ends` are true seconds."""
 
-    process: "Process"
+    process: Process
     began: float
     ends: float
     finding: str
@@ -68,7 +68,7 @@ class Spell:
 class Slowness:
     """The faults, what probes see of them, and the checks of I13."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world, self._chance = world, Random(f"what is slow in {world.seed}")
         self._spells: dict[str, Spell] = {}
         """By instance."""
@@ -151,7 +151,7 @@ class Slowness:
         )
         return lasted >= 0.95 * RESTART_AFTER
 
-    def on_handled(self, recovery: "RecoveryService", actor: "Actor", one: SignalSummary) -> None:
+    def on_handled(self, recovery: RecoveryService, actor: Actor, one: SignalSummary) -> None:
         """Recovery has handled a failed signal. It may do nothing for a bounded time only."""
         if not self.fails(one.instance) or not recovery.alive:
             return
@@ -165,7 +165,7 @@ class Slowness:
             text = f"{one.entity} has failed on {one.node} for {now - spell.heard:.0f} s"
             raise Violation("I13", f"{text}, and nothing is done")
 
-    def _leader(self) -> "DeciderService | None":
+    def _leader(self) -> DeciderService | None:
         deciders = filter(None, map(self._world.decider, self._world.voters))
         return next((one for one in deciders if one.state.leading), None)
 
@@ -179,7 +179,7 @@ class Slowness:
             if isinstance(summary, GroupSummary):
                 self._check_group(leader, summary)
 
-    def _check_group(self, leader: "DeciderService", summary: GroupSummary) -> None:
+    def _check_group(self, leader: DeciderService, summary: GroupSummary) -> None:
         """The report comes in time, stays while the checks fail, and ends when they pass."""
         world, now, group = self._world, self._world.engine.now, summary.group
         recovery = world.recovery(summary.node) if summary.node else None
@@ -204,7 +204,7 @@ class Slowness:
             raise Violation("I13", f"{group} is reported as failed, and its checks pass")
 
 
-def _wakes_a_person(leader: "DeciderService", summary: GroupSummary) -> bool:
+def _wakes_a_person(leader: DeciderService, summary: GroupSummary) -> bool:
     """Whether the leader publishes a critical incident that is notified, and `status` fails."""
     published = (one.data for one in publications(summary, None, None, WALL, ""))
     opened = next((one for one in published if isinstance(one, IncidentOpened)), None)

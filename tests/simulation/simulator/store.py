@@ -28,7 +28,7 @@ Value = OwnershipRecord | Overrides
 class Store:
     """The bucket `ha_ownership`."""
 
-    def __init__(self, world: "World", leader: str) -> None:
+    def __init__(self, world: World, leader: str) -> None:
         self._world = world
         self.leader: str | None = leader
         self.stalled_until = 0.0
@@ -119,7 +119,7 @@ class Store:
             if decider is not None:
                 decider.run(decider.show, ())
 
-    def load(self, decider: "DeciderService") -> bool:
+    def load(self, decider: DeciderService) -> bool:
         """Whether a fresh watch gets going. Cut off, it may still read what is stale."""
         place = decider.place.name
         return self.serves(place) or self._world.engine.chance.random() < 0.1

@@ -35,7 +35,7 @@ class Tape:
         console.print(table)
 
 
-def introduce(world: "World", tape: Tape) -> None:
+def introduce(world: World, tape: Tape) -> None:
     """The cluster that the seed drew."""
     file, timing = world.file, world.timing
     first = next(iter(file.nodes.values()))

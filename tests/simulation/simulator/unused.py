@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 DAMPED = ("moved_too_often", "in_quarantine", "not_admitted", "in_maintenance")
 
 
-def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> str:
+def unused(world: World, state: State, record: OwnershipRecord, rule: str) -> str:
     """The node, or nothing. `state` is the leader's, `rule` what it refuses with, if anything."""
     owner, group = record.owner, record.group
     if record.ordered_down or rule in DAMPED or constraints.missing(state, group):
@@ -52,14 +52,14 @@ def _waits_for_a_word(state: State, node: str) -> bool:
     )
 
 
-def _whole(world: "World", node: str) -> bool:
+def _whole(world: World, node: str) -> bool:
     """Whether its machine, its hands and its monitor are as they should be."""
     place, recovery = world.places[node], world.recovery(node)
     up = place.powered and not place.paused and place.service("monitor") is not None
     return up and recovery is not None and recovery.holder.valid(recovery.clock())
 
 
-def _failed(world: "World", group: str) -> set[str]:
+def _failed(world: World, group: str) -> set[str]:
     """The nodes on which something of it failed, in whichever boot."""
     found = set()
     for source, draft in world.drafts:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 class Timer:
     """The device below recovery's `Watchdog`."""
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         self._world, self._place = world, place
         self.armed = False
         self._timeout = self._usual = self.shorter = 0

@@ -73,7 +73,7 @@ class World:
     """Everything. `run` lets true time pass."""
 
     def __init__(
-        self, seed: int, tape: "Tape | None" = None, file: ClusterFile | None = None
+        self, seed: int, tape: Tape | None = None, file: ClusterFile | None = None
     ) -> None:
         """`file` takes the place of the cluster file that the seed draws."""
         self.seed, self.chance = seed, Random(seed)

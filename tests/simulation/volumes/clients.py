@@ -19,7 +19,7 @@ _DEPTH = 8
 class Request:
     """Under way."""
 
-    machine: "Machine"
+    machine: Machine
     places: list[Place]
 
 
@@ -33,7 +33,7 @@ class Client:
     begins flushes early. With others, half of its writes have FUA, so that they share flushes.
     """
 
-    def __init__(self, world: "World", seed: int) -> None:
+    def __init__(self, world: World, seed: int) -> None:
         self.world = world
         self._impatient = Random(f"{seed} impatient")
         self._patience = self._impatient.random() > 0.3
@@ -45,7 +45,7 @@ class Client:
         self._writes = 0
         self._pause()
 
-    def gone(self, machine: "Machine") -> None:
+    def gone(self, machine: Machine) -> None:
         """Its process has died: there will be no answer, also not of a role that it had left."""
         for request in [r for r in self.open if r.machine is machine]:
             self.end(request, False, False)
@@ -85,7 +85,7 @@ class Client:
             self.world.count("left under way")
             self.end(request, False, False)
 
-    def _write(self, machine: "Machine", first: int, last: int) -> None:
+    def _write(self, machine: Machine, first: int, last: int) -> None:
         world, primary = self.world, machine.process
         assert isinstance(primary, Primary)
         random = world.loop.random
@@ -128,7 +128,7 @@ class Client:
         del self.open[request]
         self.world.history.ended(request.places, acknowledged, durable)
 
-    def _read(self, machine: "Machine", first: int, last: int) -> None:
+    def _read(self, machine: Machine, first: int, last: int) -> None:
         world, primary = self.world, machine.process
         assert isinstance(primary, Primary)
         request = Request(machine, [])
@@ -148,7 +148,7 @@ class Client:
 
         primary.read(first * SECTOR, (last - first + 1) * SECTOR, done)
 
-    def _flush(self, machine: "Machine") -> None:
+    def _flush(self, machine: Machine) -> None:
         world, primary = self.world, machine.process
         assert isinstance(primary, Primary)
         request = Request(machine, [])

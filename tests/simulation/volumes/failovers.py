@@ -22,7 +22,7 @@ AT = "2026-01-01T00:00:00Z"
 class Decider:
     """Moves the volume when it is told to."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
 
     def move(self, patience: float = 2.0, undo: Machine | None = None) -> None:

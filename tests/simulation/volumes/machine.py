@@ -26,7 +26,7 @@ TICK = 0.1
 class Machine:
     """`process` is None while it is dead."""
 
-    def __init__(self, name: str, world: "World", size: int, undo_limit: int) -> None:
+    def __init__(self, name: str, world: World, size: int, undo_limit: int) -> None:
         self.name, self.world = name, world
         self.loop: Loop = world.loop
         self.power = Power(self.loop)

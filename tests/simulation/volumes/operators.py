@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 LARGEST = 256 << 10
 
 
-def operate(world: "World", random: Random, trouble: float) -> None:
+def operate(world: World, random: Random, trouble: float) -> None:
     """In some worlds, a few things within so many seconds."""
     if random.random() < 0.5:
         return
@@ -30,7 +30,7 @@ def operate(world: "World", random: Random, trouble: float) -> None:
         world.loop.at(random.uniform(0.2, trouble), lambda kind=kind: kind(world, random))  # type: ignore[misc]
 
 
-def _grow(world: "World", random: Random) -> None:
+def _grow(world: World, random: Random) -> None:
     leader = world.leader
     if leader is None:
         return
@@ -55,7 +55,7 @@ def _grow(world: "World", random: Random) -> None:
     machine.later(0.0, tick)
 
 
-def _verify(world: "World", random: Random) -> None:
+def _verify(world: World, random: Random) -> None:
     """Perhaps with a repair of what was found, and of what was not: that changes nothing."""
 
     def attempt() -> bool:
@@ -75,13 +75,13 @@ def _verify(world: "World", random: Random) -> None:
     _patiently(world, attempt)
 
 
-def _patiently(world: "World", attempt: Callable[[], bool], left: int = 60) -> None:
+def _patiently(world: World, attempt: Callable[[], bool], left: int = 60) -> None:
     """An operator tries again, until trouble is over."""
     if not world.calm and left and not attempt():
         world.loop.at(0.05, lambda: _patiently(world, attempt, left - 1))
 
 
-def verified(world: "World", machine: Machine, found: Differences) -> None:
+def verified(world: World, machine: Machine, found: Differences) -> None:
     """A verify has ended."""
     if world.sound:
         world.check(not found.ranges, f"V1: {found.member} differs at {found.ranges}")
@@ -102,7 +102,7 @@ def verified(world: "World", machine: Machine, found: Differences) -> None:
     machine.later(0.0, mend)
 
 
-def _members(world: "World", random: Random) -> None:
+def _members(world: World, random: Random) -> None:
     """One goes, and comes back, with an empty memory and whatever is on its disk."""
     chosen = random.choice(sorted(world.machines))
 
@@ -125,7 +125,7 @@ def _members(world: "World", random: Random) -> None:
     world.loop.at(random.choice((0.3, 0.8, 2.0)), lambda: _patiently(world, add))
 
 
-def _remove(world: "World", machine: Machine, other: Machine) -> None:
+def _remove(world: World, machine: Machine, other: Machine) -> None:
     epoch = machine.process_epoch()
 
     def leave() -> None:
@@ -145,7 +145,7 @@ def _remove(world: "World", machine: Machine, other: Machine) -> None:
     )
 
 
-def _add(world: "World", leader: Primary, machine: Machine, other: Machine) -> None:
+def _add(world: World, leader: Primary, machine: Machine, other: Machine) -> None:
     epoch = machine.process_epoch()
 
     def mapped(error: int) -> None:
@@ -178,7 +178,7 @@ def _add(world: "World", leader: Primary, machine: Machine, other: Machine) -> N
     machine.guard(add)
 
 
-def _spoil(world: "World", random: Random) -> None:
+def _spoil(world: World, random: Random) -> None:
     """Some sectors of a disk cannot be read, until they are written, or for a while."""
     machine = world.machines[random.choice(sorted(world.machines))]
     world.sound = False

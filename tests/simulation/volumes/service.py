@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class Service:
     """Does what it is asked in the order of asking, also after the process that asked died."""
 
-    def __init__(self, world: "World", record: VolumeRecord) -> None:
+    def __init__(self, world: World, record: VolumeRecord) -> None:
         self.world, self.record = world, record
         self.stalled_until = 0.0
         self.trouble = True
@@ -30,7 +30,7 @@ class Service:
         """Nothing that was asked for is still to be done."""
         return all(at < self.world.loop.now for at in self._ready.values())
 
-    def ask(self, machine: "Machine", member: str, counts: bool, ticket: int) -> None:
+    def ask(self, machine: Machine, member: str, counts: bool, ticket: int) -> None:
         """Answered perhaps."""
         loop, random = self.world.loop, self.world.loop.random
         machine.power.step()
@@ -59,7 +59,7 @@ class Service:
 
     def change(
         self,
-        machine: "Machine",
+        machine: Machine,
         change: Callable[[VolumeRecord], VolumeRecord],
         then: Callable[[], None],
     ) -> None:
@@ -76,7 +76,7 @@ class Service:
 
         loop.at(self._ready[machine.name] - loop.now, write)
 
-    def resize(self, machine: "Machine", size: int) -> None:
+    def resize(self, machine: Machine, size: int) -> None:
         """It has grown."""
         epoch = machine.process_epoch()
         self.change(
@@ -85,7 +85,7 @@ class Service:
             lambda: None,
         )
 
-    def fence(self, machine: "Machine", then: Callable[[], None]) -> None:
+    def fence(self, machine: Machine, then: Callable[[], None]) -> None:
         """Write the record for who goes on: nothing that was asked for before can be done any
         more."""
         loop = self.world.loop
@@ -104,7 +104,7 @@ class Service:
 
         machine.later(self._ready[machine.name] - loop.now, write)
 
-    def complete(self, machine: "Machine", members: list[str]) -> None:
+    def complete(self, machine: Machine, members: list[str]) -> None:
         """It has stopped, and these have all. Perhaps nobody writes that."""
         loop, random, epoch = self.world.loop, self.world.loop.random, machine.process_epoch()
         start = max(loop.now, self.stalled_until, self._ready.get(machine.name, 0.0))

@@ -14,7 +14,7 @@ Receive = Callable[["End", Frame, memoryview], None]
 class End:
     """One side of a wire: a `Link` of the process that held it when it was made."""
 
-    def __init__(self, wire: "Wire", power: Power, receive: Receive, down: Callable) -> None:  # type: ignore[type-arg]
+    def __init__(self, wire: Wire, power: Power, receive: Receive, down: Callable) -> None:  # type: ignore[type-arg]
         self.wire, self.power, self.life = wire, power, power.life
         self.receive, self.down = receive, down
         self.buffer = ReceiveBuffer(BUFFER)

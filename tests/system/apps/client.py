@@ -23,7 +23,7 @@ class Client:
         self._numbers = itertools.count(first)
 
     @contextlib.contextmanager
-    def writing(self) -> Iterator["Client"]:
+    def writing(self) -> Iterator[Client]:
         ended = threading.Event()
         thread = threading.Thread(target=self._write, args=(ended,), daemon=True)
         thread.start()

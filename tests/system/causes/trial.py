@@ -56,7 +56,7 @@ def diagnoses(site):
     with site.spawn("health", "--json", stdout=subprocess.PIPE) as process:
         try:
             health = json.loads(process.communicate(timeout=60)[0])
-        except (subprocess.TimeoutExpired, ValueError):
+        except subprocess.TimeoutExpired, ValueError:
             process.kill()
             return None
     if "errors" in health:

@@ -41,7 +41,7 @@ class Host:
         )
         return (done.stdout + done.stderr).strip()
 
-    def migrate_to(self, other: "Host", *more: str) -> None:
+    def migrate_to(self, other: Host, *more: str) -> None:
         uri = f"qemu+unix:///system?socket={other.libvirt.folder}/run/libvirt-sock"
         self.virsh("migrate", "--live", "--persistent", *more, "alpha", uri, "tcp://127.0.0.1")
 

@@ -117,7 +117,7 @@ def blank(file: Path, size: int = 64 << 20) -> Path:
 class LinuxGuest:
     """A defined domain. `port` on 127.0.0.1 leads to its port 80; `xml` is its definition."""
 
-    def __init__(self, host: "Hypervisor", name: str, folder: Path, port: int) -> None:
+    def __init__(self, host: Hypervisor, name: str, folder: Path, port: int) -> None:
         self.host, self.name, self.folder, self.port = host, name, folder, port
         self.xml = folder / "domain.xml"
 

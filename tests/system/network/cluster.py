@@ -240,7 +240,7 @@ async def bus_is_well(place: LabPlace) -> bool:
             await loop.sock_connect(sock, ("127.0.0.1", BusPorts().monitor_port))
             await loop.sock_sendall(sock, b"GET /healthz HTTP/1.0\r\n\r\n")
             return b" 200 " in (await loop.sock_recv(sock, 4096)).partition(b"\n")[0]
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     finally:
         sock.close()

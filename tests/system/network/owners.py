@@ -41,7 +41,7 @@ class Span(msgspec.Struct, frozen=True, kw_only=True):
     began: float
     ended: float
 
-    def meets(self, other: "Span") -> bool:
+    def meets(self, other: Span) -> bool:
         """Whether both were there at the same time, on different hosts."""
         together = self.began <= other.ended and other.began <= self.ended
         return self.host != other.host and together

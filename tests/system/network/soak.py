@@ -38,7 +38,7 @@ class Soak:
         self._decoder = msgspec.json.Decoder(Sample)
         self._last_host = ""
 
-    def __enter__(self) -> "Soak":
+    def __enter__(self) -> Soak:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -60,7 +60,7 @@ class Cluster:
 
     @classmethod
     @contextlib.contextmanager
-    def running(cls, folder: Path, text: str, hosts: Sequence[WholeMachine]) -> Iterator["Cluster"]:
+    def running(cls, folder: Path, text: str, hosts: Sequence[WholeMachine]) -> Iterator[Cluster]:
         """Everything that runs on this machine has ended afterwards."""
         made = cls(folder, text, hosts)
         with contextlib.ExitStack() as ending:

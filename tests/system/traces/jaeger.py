@@ -43,7 +43,7 @@ class Jaeger:
             f"--reporter.grpc.host-port=127.0.0.1:{others[1]}",
         ]
 
-    async def __aenter__(self) -> "Jaeger":
+    async def __aenter__(self) -> Jaeger:
         binary = shutil.which("jaeger-all-in-one")
         assert binary, (
             "there is no jaeger-all-in-one on the PATH: `make trace-backends` installs it"

@@ -78,7 +78,7 @@ class Writer:
                 try:
                     with Client(self._volume.primary.nbd, deadline=PATIENCE) as client:
                         self._session(client)
-                except (OSError, EOFError):
+                except OSError, EOFError:
                     self._pause.wait(0.02)
         except BaseException as error:
             self.broken = error

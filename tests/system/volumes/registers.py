@@ -111,7 +111,7 @@ class Clients:
                     node = random.choice(list(self._volume.nodes.values()))
                     with Client(node.nbd, deadline=PATIENCE) as client:
                         self._session(node.name, client, random)
-                except (OSError, EOFError):
+                except OSError, EOFError:
                     self._stop.wait(0.05)
         except BaseException as error:
             self.broken.append(error)

@@ -65,7 +65,7 @@ def opened(volume, folder):
             encrypted = context.wrap_socket(sock, server_hostname="localhost")
             encrypted.sendall(go())
             assert option_replies(encrypted)[-1][0] == OptionReply.ACK
-        except (ConnectionError, EOFError, ssl.SSLError):
+        except ConnectionError, EOFError, ssl.SSLError:
             if encrypted is not None:
                 encrypted.close()
             return None
@@ -86,7 +86,7 @@ def cut_off(connection):
     with connection:
         try:
             return connection.recv(1) == b""
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             return True
 
 

@@ -254,5 +254,5 @@ def _told(raw: socket.socket, context: ssl.SSLContext, name: str) -> bytes:
         with context.wrap_socket(raw, server_hostname=name) as wrapped:
             wrapped.sendall(b"HFv1" + bytes(100))
             return wrapped.recv(1)
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return b""

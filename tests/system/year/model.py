@@ -75,7 +75,7 @@ class Model:
     def running(self) -> list[str]:
         return [one for one in self.groups if one not in self.stopped]
 
-    def with_apps(self, apps: Mapping[str, App]) -> "Model":
+    def with_apps(self, apps: Mapping[str, App]) -> Model:
         return replace(
             self,
             apps=apps,
@@ -83,7 +83,7 @@ class Model:
             stopped=self.stopped - (self.apps.keys() - apps.keys()),
         )
 
-    def configured(self, **changes: Any) -> "Model":
+    def configured(self, **changes: Any) -> Model:
         """After a change of the configuration that no step rolls back."""
         return replace(self, earlier_apps=None, **changes)
 

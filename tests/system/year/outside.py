@@ -104,7 +104,7 @@ class _Database:
         self._link.settimeout(timeout)
         self._file = self._link.makefile("rb")
 
-    def __enter__(self) -> "_Database":
+    def __enter__(self) -> _Database:
         try:
             self._exchange(b"", struct.pack("!HH", 3, 0) + b"user\0postgres\0\0")
         except OSError:

@@ -88,7 +88,7 @@ def lines(check: str, **evidence) -> list[str]:
 
 def has(found: list[str], *beginnings: str) -> None:
     assert len(found) == len(beginnings), found
-    assert all(map(str.startswith, found, beginnings)), found
+    assert all(map(str.startswith, found, beginnings, strict=False)), found
 
 
 def write(root: Path, files: dict[str, str]) -> None:

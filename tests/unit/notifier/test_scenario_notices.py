@@ -100,7 +100,7 @@ EXPECTED = {
 def test_a_scenario_gives_these_messages_and_no_other(name: str) -> None:
     titles = told(name).titles()
     assert len(titles) == len(EXPECTED[name]), titles
-    assert all(map(str.startswith, titles, EXPECTED[name])), titles
+    assert all(map(str.startswith, titles, EXPECTED[name], strict=False)), titles
 
 
 def test_a_person_is_woken_within_30_s_of_a_check_that_keeps_failing() -> None:

@@ -74,7 +74,7 @@ def ran_later(ran: Path) -> bool:
     return False
 
 
-async def give_up(task: "asyncio.Task[object]") -> None:
+async def give_up(task: asyncio.Task[object]) -> None:
     """As an actor does when another action takes its place."""
     task.cancel()
     await asyncio.wait({task}, timeout=5.0)

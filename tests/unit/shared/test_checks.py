@@ -34,7 +34,7 @@ async def serving(
             await writer.drain()
             if hang:
                 await release.wait()
-        except (ConnectionError, asyncio.IncompleteReadError):
+        except ConnectionError, asyncio.IncompleteReadError:
             pass
         finally:
             writer.close()

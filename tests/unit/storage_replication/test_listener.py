@@ -55,7 +55,7 @@ def test_who_sends_its_first_words_at_once_is_understood(tmp_path: Path) -> None
                 try:
                     with context.wrap_socket(sock) as encrypted:
                         done += encrypted.version() == "TLSv1.3"
-                except (TimeoutError, ConnectionError):
+                except TimeoutError, ConnectionError:
                     return done
         return done
 

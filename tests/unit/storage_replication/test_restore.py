@@ -164,7 +164,7 @@ def test_volumes_become_equal_to_the_image_by_the_blocks_that_differ(volumes):
     ]
     writer.write(disks, pieces)
     assert [one.flushed for one in disks] == [content(new) for _, new in volumes]
-    assert writer.changed == [BLOCK * sum(map(int.__ne__, *pair)) for pair in volumes]
+    assert writer.changed == [BLOCK * sum(map(int.__ne__, *pair, strict=False)) for pair in volumes]
     assert writer.done == sum(one.size for one in disks)
 
 

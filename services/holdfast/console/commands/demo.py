@@ -21,6 +21,7 @@ from holdfast.console.sandbox.demo.processes import DemoFailed, ask
 from holdfast.console.sandbox.demo.stage import LocalStage, Stage
 from holdfast.console.sandbox.demo.story import COMMAND_TIMEOUT, Outcome, Story
 from holdfast.errors import HoldfastError
+lazy from holdfast.console.sandbox.demo.compose_stage import ComposeStage
 
 FOLDER = Path(".demo")
 MAX_WIDTH = 120
@@ -37,7 +38,7 @@ class LiveScreen:
         self._began = self._step_began = time.monotonic()
         self._live = Live(console=console, refresh_per_second=8, transient=False)
 
-    def __enter__(self) -> "LiveScreen":
+    def __enter__(self) -> LiveScreen:
         if self._console.is_terminal:
             self._live.__enter__()
         return self
@@ -177,8 +178,6 @@ def _plain(story: Story) -> dict[str, object]:
 
 def _stage(folder: Path, *, compose: bool, console: Console) -> Stage:
     if compose:
-        from holdfast.console.sandbox.demo.compose_stage import ComposeStage
-
         return ComposeStage()
     if (folder / "state" / "cluster.json").exists():
         raise HoldfastError(

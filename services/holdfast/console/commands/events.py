@@ -84,7 +84,7 @@ def _listening(server: str) -> None:
     sys.stderr.write(f"listening at {server}\n")
 
 
-async def _show_past(bus: Bus, start: datetime | None, printer: "_Printer", *, wait: bool) -> None:
+async def _show_past(bus: Bus, start: datetime | None, printer: _Printer, *, wait: bool) -> None:
     """`wait`: until the record can be read. A new cluster has none before its first leader."""
     told = False
     while True:
@@ -143,5 +143,5 @@ class _Printer:
 def _time(envelope: Envelope) -> str:
     try:
         return shown(datetime.fromisoformat(envelope.time), datetime.now(UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return "at no time"

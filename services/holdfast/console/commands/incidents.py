@@ -85,7 +85,7 @@ def _show(listed: list[Summary], console: Console) -> None:
             )
         )
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    head, *lines = ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    head, *lines = ("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows)
     console.print(Text(head, "bold"), soft_wrap=True)
     for one, line in zip(listed, lines, strict=True):
         console.print(Text(line, _STYLES.get(one.outcome, "")), soft_wrap=True)
@@ -136,5 +136,5 @@ async def _telemetry(bus: Bus, local: Telemetry) -> Telemetry:
     try:
         async with asyncio.timeout(CONFIGURATION_WITHIN):
             return (await configurations.fetch(bus)).cluster().telemetry
-    except (TimeoutError, HoldfastError):
+    except TimeoutError, HoldfastError:
         return local

@@ -31,6 +31,8 @@ from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
 from holdfast.keys.confirmation import OPERATOR
+lazy from holdfast.console.deploy import bundle, light_remote
+lazy from holdfast.console.deploy.home import create_home
 
 
 @framed
@@ -81,8 +83,6 @@ def init(
     before = _contents(out)
     if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
         # Not at the top: `bus-config` runs at every start of a place in containers.
-        from holdfast.console.deploy.home import create_home
-
         names = _names(san or [])
         places = create_home(
             out, config, layout, deployment, renew=renew, names=names, tls=tls, days=days
@@ -127,8 +127,6 @@ def init(
 def _tell_light_witnesses(
     out: Path, cluster: ClusterFile, places: list[str], *, renew: bool
 ) -> None:
-    from holdfast.console.deploy import bundle, light_remote
-
     for light in filter(None, (LightWitness.of(cluster, place) for place in places)):
         missing = light_remote.missing_secret_files(bundle.read(out / f"{light.place}.tar.gz"))
         if missing and light.place in cluster.cluster.voters:

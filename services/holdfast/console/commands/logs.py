@@ -53,11 +53,11 @@ class _Source(NamedTuple):
     folders: tuple[str, ...]
 
     @classmethod
-    def recovery(cls, node: str) -> "_Source":
+    def recovery(cls, node: str) -> _Source:
         return cls(node, subjects.recovery_admin(node), log_reading.NODE_FOLDERS)
 
     @classmethod
-    def decider(cls, place: str) -> "_Source":
+    def decider(cls, place: str) -> _Source:
         return cls(place, subjects.decider_admin(place), log_reading.DECIDER_FOLDERS)
 
 

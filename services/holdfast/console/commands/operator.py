@@ -135,7 +135,7 @@ async def _newest(where: Target) -> Operators:
             async with asyncio.timeout(ASK_WITHIN):
                 async with connected(where) as bus:
                     return await verified.current_operators(bus, where.secrets)
-        except (TimeoutError, HoldfastError):
+        except TimeoutError, HoldfastError:
             note = "the cluster does not answer to this key, so the list may be outdated"
             warn(note)
     return verified.known_operators(where.secrets)

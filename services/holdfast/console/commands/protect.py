@@ -29,6 +29,7 @@ from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local.paths import COPIES
 from holdfast.parsing.sizes import EXAMPLES, in_bytes
+lazy from holdfast.console.protect import accounting
 
 Sort = Literal["unit", "container", "compose", "guest"]
 
@@ -73,7 +74,7 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
     return found[0]
 
 
-async def find_whole(service: str, which: "Selection") -> Found:
+async def find_whole(service: str, which: Selection) -> Found:
     """The service with its further units, and all that it writes. Raises HoldfastError."""
     engine = str(Path.cwd() / which.engine) if which.engine else None
     found = await find(service, which.kind, engine)
@@ -89,8 +90,6 @@ async def find_whole(service: str, which: "Selection") -> Found:
     if more and any(one.contained for one in found.members):
         cure = "write the group with `holdfast config edit`"
         raise HoldfastError("it joins only units without containers", place="--with", cure=cure)
-    from holdfast.console.protect import accounting  # `find` has seen that it is installed
-
     try:
         return await accounting.completed(found, which.left())
     except ActionFailed as error:

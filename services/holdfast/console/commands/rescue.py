@@ -5,6 +5,8 @@ import contextlib
 import sys
 from pathlib import Path
 
+lazy import psutil
+
 from holdfast import clock
 from holdfast.checks.names import endpoint
 from holdfast.client.arguments import DryRun, Reason, Timeout, Yes
@@ -148,8 +150,6 @@ async def _require_no_service(here: Here, group: str) -> None:
 
 async def _require_no_primary(volume: str, port: int) -> None:
     """The link of a primary that has just died takes some seconds to end."""
-    import psutil  # only hosts have it
-
     deadline = clock.monotonic() + 15.0
     while peers := [
         one.raddr.ip

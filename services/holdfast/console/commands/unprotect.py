@@ -28,6 +28,7 @@ from holdfast.errors import HoldfastError
 from holdfast.kinds.folders.task import printable
 from holdfast.local import aside
 from holdfast.local.boot import boot_id
+lazy from holdfast.console.unprotect import host, steps
 
 
 @framed
@@ -112,8 +113,6 @@ def _check(max_downtime: float, *, asks: bool) -> None:
 
 
 async def _plan(bus: Bus, now: configurations.Revision, group: str, timeout: float) -> Plan:
-    from holdfast.console.unprotect import host, steps
-
     cluster = now.cluster()
     notes = (Code.UNPROTECTED.phrase.search(change.reason) for change in now.history)
     returned = any(note["group"] == group for note in notes if note)

@@ -5,7 +5,7 @@ import contextlib
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
@@ -25,7 +25,6 @@ from holdfast.wire.images import EXPORT_SOCKET, FLUSH_WITHIN, BeginExport, Expor
 
 ANSWER_WITHIN = 60.0 + FLUSH_WITHIN
 Output = NewFile | StandardOutput
-T = TypeVar("T")
 
 
 async def export(
@@ -110,7 +109,7 @@ class _Service:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
 
-    async def ask(self, request: BeginExport | ExportEnded, answer: type[T]) -> T:
+    async def ask[T](self, request: BeginExport | ExportEnded, answer: type[T]) -> T:
         """Raises OSError."""
         self._writer.write(msgspec.json.encode(request) + b"\n")
         async with asyncio.timeout(ANSWER_WITHIN):

@@ -167,7 +167,7 @@ def names_of(cluster: ClusterFile) -> set[str]:
 def _addresses(name: str) -> list[str]:
     try:
         found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return list(dict.fromkeys(str(one[4][0]) for one in found))
 

@@ -56,7 +56,7 @@ def recall(secrets: Path) -> Memory:
     """The memory of a folder; empty if it has none."""
     try:
         return msgspec.json.decode((secrets / MEMORY).read_bytes(), type=Memory)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return Memory()
 
 

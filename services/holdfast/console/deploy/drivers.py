@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from importlib.metadata import version
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from holdfast.config import ClusterFile
 from holdfast.console.deploy import containers, installer, prerequisites
@@ -17,8 +17,6 @@ from holdfast.console.deploy.steps import Files, Found
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -64,7 +62,7 @@ async def on_each(
         await side_by_side(map(one, places))
 
 
-async def side_by_side(steps: Iterable[Awaitable[T]]) -> list[T]:
+async def side_by_side[T](steps: Iterable[Awaitable[T]]) -> list[T]:
     """Side by side, and each to its end: a step would go on there if its ssh were ended."""
     results = []
     outcomes = await asyncio.gather(*steps, return_exceptions=True)

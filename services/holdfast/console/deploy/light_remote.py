@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from holdfast.client.configurations import ask_place
 from holdfast.client.connection import Which, connected
@@ -33,8 +33,6 @@ from holdfast.wire.configurations import MOST_SEALED, Installed, PlaceReply, Pla
 PERSON_WITHIN = 900.0
 """Seconds for which a step waits for a person's command."""
 POLL, ATTEMPTS = 1.0, 2
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 def tell_start(witness: LightWitness, folder: Path, release: str = "") -> None:
@@ -66,7 +64,7 @@ class LightRemote(Remote):
     folder: Path
     """The key folder."""
 
-    async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Raises HoldfastError."""
         if step.__name__ in ("refresh", "prune", "renew_store"):
             result: Any = None

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from importlib.metadata import version
-from typing import BinaryIO, ParamSpec, TypeVar
+from typing import BinaryIO
 
 from holdfast.client.terminal import warn
 from holdfast.console.deploy import unpacking
@@ -22,8 +22,6 @@ from holdfast.local import step_runner
 WITHIN, SURVEY_WITHIN = INSTALL_WITHIN + 3 * STEP_WITHIN, STEP_WITHIN
 INSTALLER = "holdfast.console.deploy"
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class NoAnswer(HoldfastError):
@@ -46,7 +44,7 @@ class Remote:
     source: Source = field(default_factory=Source, kw_only=True, compare=False)
     _system: unpacking.System | None = field(default=None, init=False, compare=False)
 
-    async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run[**P, R](self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Run one of the steps that `__main__.py` lists. Keys travel on standard input only."""
         async with self.started(INSTALLER) as runner:
             return await runner.run(WITHIN, step, *args, **kwargs)

@@ -5,7 +5,6 @@ import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -26,7 +25,6 @@ from holdfast.rescue import copies
 from holdfast.rescue.mark import MARK, REBUILT, Mark, Rebuilt
 from holdfast.rescue.stops import STOPS, Stops
 
-T = TypeVar("T")
 SSH_PORT = 22
 
 
@@ -36,7 +34,7 @@ class _Journal(msgspec.Struct):
     phase: str = ""
 
 
-def decoded(text: str | None, default: T) -> T:
+def decoded[T](text: str | None, default: T) -> T:
     """A file that is missing or damaged counts as `default`: this is what repairs it."""
     try:
         return msgspec.json.decode(text or "", type=type(default))

@@ -10,7 +10,6 @@ import os
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -30,7 +29,6 @@ from holdfast.wire import Refused
 from holdfast.wire.configurations import ConfigurationReply, ConfigurationRequest
 from holdfast.wire.inspections import Inspection
 
-T = TypeVar("T", bound=msgspec.Struct)
 DECIDER = "failover_decider"
 ASK_WITHIN, PAUSE = 4.0, 0.3
 """Seconds. A leader is waited for longer than an election takes."""
@@ -97,7 +95,9 @@ class Asker:
 
     bus: Bus
 
-    async def ask(self, request: Inspection, reply: type[T], timeout: float) -> T | Refused | None:
+    async def ask[T: msgspec.Struct](
+        self, request: Inspection, reply: type[T], timeout: float
+    ) -> T | Refused | None:
         """None: no answer within `timeout` seconds."""
         subject = subjects.admin("inspect")
         try:
@@ -108,7 +108,9 @@ class Asker:
             return None
         return found
 
-    async def insist(self, request: Inspection, reply: type[T], within: float) -> T | None:
+    async def insist[T: msgspec.Struct](
+        self, request: Inspection, reply: type[T], within: float
+    ) -> T | None:
         """Asks again for up to `within` seconds."""
         deadline = monotonic() + within
         while not isinstance(found := await self.ask(request, reply, ASK_WITHIN), reply):

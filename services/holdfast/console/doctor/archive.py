@@ -136,7 +136,7 @@ class Report:
             return raw, False
         try:
             event = msgspec.json.decode(raw)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return b'"not an event"', True
         safe = self._redactor.tree(event)
         return (raw, False) if safe == event else (msgspec.json.encode(safe), True)

@@ -135,6 +135,6 @@ async def _ran_on(asker: Asker) -> dict[str, list[str]] | None:
                     data = decode_data(decode_envelope(raw, place="the record"))
                     if isinstance(data, GroupStarted):
                         found.setdefault(data.group, set()).add(data.node)
-    except (TimeoutError, HoldfastError):
+    except TimeoutError, HoldfastError:
         return None
     return {group: sorted(nodes) for group, nodes in found.items()}

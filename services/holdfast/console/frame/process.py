@@ -10,6 +10,7 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable
 from typing import Any
+lazy import asyncio
 
 from cyclopts import App, CycloptsError
 
@@ -40,8 +41,6 @@ class _Signals:
             return (self._await(result) if inspect.isawaitable(result) else result) or 0
 
     def _await(self, work: Awaitable[int]) -> int:
-        import asyncio  # `--help` does without
-
         async def main() -> int:
             loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
             # Python calls `_handle` only when this thread wakes up. A signal wakes a loop reliably

@@ -6,7 +6,7 @@ import inspect
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
-from typing import Annotated, Any, TypeVar, cast
+from typing import Annotated, Any, cast
 
 from cyclopts import Parameter
 
@@ -14,9 +14,8 @@ from holdfast.client.arguments import Reason
 from holdfast.client.terminal import print_json, report
 from holdfast.console.frame.endings import OnlyPlanned, Refusal, Unchanged
 from holdfast.console.frame.streams import Transcript, tolerant
-
-Command = TypeVar("Command", bound=Callable[..., Any])
-AsyncCommand = TypeVar("AsyncCommand", bound=Callable[..., Awaitable[int]])
+lazy from holdfast.client.connection import DEFAULT_CLUSTER
+lazy from holdfast.client.recording import record_reason
 
 _Json = Annotated[
     bool, Parameter(help="Print the result as JSON: done, changed, reason and messages.")
@@ -29,7 +28,7 @@ class _Exit:
     code: int = 0
 
 
-def framed(command: Command) -> Command:
+def framed[Command: Callable[..., Any]](command: Command) -> Command:
     """For a command that changes something, or that can raise Unchanged or Refusal.
 
     A command without a parameter `json` gets that flag, and the common result.
@@ -51,7 +50,9 @@ def framed(command: Command) -> Command:
     return cast(Command, wrapper if own else _with_flag(wrapper, "json", _Json, False))
 
 
-def with_reason(name: str) -> Callable[[AsyncCommand], AsyncCommand]:
+def with_reason[AsyncCommand: Callable[..., Awaitable[int]]](
+    name: str,
+) -> Callable[[AsyncCommand], AsyncCommand]:
     """Adds `--reason` to the command `name`, whose requests have no field for a reason."""
 
     def decorate(command: AsyncCommand) -> AsyncCommand:
@@ -59,7 +60,7 @@ def with_reason(name: str) -> Callable[[AsyncCommand], AsyncCommand]:
         async def wrapper(*args: Any, reason: str = "", **options: Any) -> int:
             try:
                 code = await command(*args, **options)
-            except (Refusal, OnlyPlanned):
+            except Refusal, OnlyPlanned:
                 raise
             except Unchanged:
                 await _record([name, *args], options, reason)
@@ -75,9 +76,6 @@ def with_reason(name: str) -> Callable[[AsyncCommand], AsyncCommand]:
 async def _record(words: list[object], options: dict[str, Any], reason: str) -> None:
     if reason:
         # Not at the top: `bus-config` runs at every start of a place in containers.
-        from holdfast.client.connection import DEFAULT_CLUSTER
-        from holdfast.client.recording import record_reason
-
         named = (f"{key}={value}" for key, value in options.items() if isinstance(value, str))
         line = " ".join(str(one) for one in (*words, *named) if one)
         await record_reason(options.get("which", DEFAULT_CLUSTER), line, reason)

@@ -12,6 +12,7 @@ from pathlib import Path
 from holdfast.config.light_witness import IN_CONTAINER, PROGRAM
 from holdfast.console.light_witness import supervisor
 from holdfast.errors import HoldfastError
+lazy from holdfast.console.light_witness import installing
 
 
 def main() -> int:
@@ -27,8 +28,6 @@ def main() -> int:
             asyncio.run(supervisor.run(folder))
             return 0
         # Not at the top: the supervisor would keep all of this in memory.
-        from holdfast.console.light_witness import installing
-
         if options.action == "unseal":
             installing.unseal(folder, sys.stdin.buffer.read())
         else:

@@ -55,7 +55,7 @@ class DataMove:
                 await self._mover.switch("volume", self._limit)
             await self._in_sync()
             await takeover.spread(5)
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             where = {
                 "local": "The data is still on the local disk",
                 "volume": "The data is on the volume",

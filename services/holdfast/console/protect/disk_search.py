@@ -5,7 +5,6 @@ import os
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from holdfast.bus.bus import Bus
 from holdfast.config import ClusterFile, moving
@@ -19,8 +18,6 @@ from holdfast.local.mounts import within
 from holdfast.local.threads import in_thread
 from holdfast.wire.comparisons import Replicas
 from holdfast.wire.surveys import Proposal
-
-_T = TypeVar("_T")
 
 
 async def searched(
@@ -92,6 +89,6 @@ async def _programs(
     return equal | await packages.wholly_installed(listed)
 
 
-async def _in_background(work: Callable[[], _T]) -> _T:
+async def _in_background[T](work: Callable[[], T]) -> T:
     """Unlike `asyncio.to_thread`, this lets Ctrl-C end the command during a long search."""
     return await asyncio.wrap_future(in_thread(work))

@@ -96,7 +96,7 @@ class Found:
     """The users that it runs as, without root."""
     notes: list[str] = field(default_factory=list)
     """Sentences about what could not be found out."""
-    companions: list["Found"] = field(default_factory=list)
+    companions: list[Found] = field(default_factory=list)
     """Further units of the service."""
     published: dict[tuple[int, str], Inside] = field(default_factory=dict)
     """The ports that lead into its containers, by number and transport protocol."""
@@ -108,7 +108,7 @@ class Found:
     """No port is sent anything."""
 
     @property
-    def members(self) -> list["Found"]:
+    def members(self) -> list[Found]:
         """All of its units, in the order of their start."""
         return sorted([*self.companions, self], key=lambda one: one.title.endswith(".timer"))
 

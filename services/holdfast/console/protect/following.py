@@ -114,7 +114,7 @@ async def protect(run: Run, found: Found, options: GroupOptions) -> int:
     try:
         await takeover.apply(extended, "its address follows it")
         await takeover.start(run.timeout)
-    except (HoldfastError, asyncio.CancelledError):
+    except HoldfastError, asyncio.CancelledError:
         await takeover.undo()
         raise
     draft = replace(draft, checks=await further_checks.identify(takeover, [found]))

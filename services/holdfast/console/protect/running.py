@@ -118,7 +118,7 @@ class Run:
         try:
             await self._add(change, found, paths, options.leave)
             changed = True
-        except (Refusal, OnlyPlanned):
+        except Refusal, OnlyPlanned:
             raise
         except Unchanged as unchanged:
             self.console.print(str(unchanged))

@@ -70,7 +70,7 @@ class Takeover(GroupChange):
         try:
             await self.manage(2, timeout)
             await self.spread(3)
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             self.console.print(
                 f"{self.draft.group} may not be able to move yet; to finish, {AGAIN}"
             )
@@ -85,7 +85,7 @@ class Takeover(GroupChange):
                 await self.step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
                 await self.start(timeout)
                 await self._try_address()
-            except (HoldfastError, asyncio.CancelledError):
+            except HoldfastError, asyncio.CancelledError:
                 await self.undo()
                 raise
 

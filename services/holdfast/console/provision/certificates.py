@@ -221,7 +221,7 @@ def _names_in(certificate_file: Path) -> list[str]:
     try:
         old = x509.load_pem_x509_certificate(certificate_file.read_bytes())
         known = old.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (OSError, ValueError, x509.ExtensionNotFound):
+    except OSError, ValueError, x509.ExtensionNotFound:
         return []
     return [str(name.value) for name in known]
 

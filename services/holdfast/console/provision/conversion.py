@@ -26,7 +26,7 @@ def new_lists(files: Mapping[str, bytes]) -> dict[str, bytes]:
         return {}
     try:
         lists = {operators.FILE: _signed_only(files), pins.FILE: _pinned_only(files)}
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         return {}  # whoever uses the damaged file names it, with a remedy
     folders = {PurePosixPath(name).parent for name in files}
     return {

@@ -73,7 +73,7 @@ def _keep_readers(descriptor: int, old: Path, mode: int) -> None:
         before = old.stat()
         os.fchown(descriptor, before.st_uid, before.st_gid)
         os.fchmod(descriptor, mode | (before.st_mode & _GROUP_READS))
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         pass  # it is a new one; or another user's, which only root could give back
 
 

@@ -42,7 +42,7 @@ async def complaint(place: Node | Witness) -> str:
         return ""
     try:
         return str(orjson.loads(answer.body)["error"])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return f"HTTP status {answer.status}"
 
 
@@ -50,7 +50,7 @@ async def answers(place: Node | Witness) -> bool:
     """Whether it says anything at all, whatever its JetStream waits for."""
     try:
         await _get(place, "/")
-    except (OSError, NoAnswer):
+    except OSError, NoAnswer:
         return False
     return True
 

@@ -23,7 +23,7 @@ MAX_LOG_BYTES = 4 * 1024 * 1024
 class Child:
     """One running program; `ended` gives its exit code, negative for a signal."""
 
-    def __init__(self, process: "subprocess.Popen[bytes]", ended: "asyncio.Future[int]") -> None:
+    def __init__(self, process: subprocess.Popen[bytes], ended: asyncio.Future[int]) -> None:
         self.pid = process.pid
         self.ended = ended
         self._process = process
@@ -72,7 +72,7 @@ class Children:
                         with contextlib.suppress(ProcessLookupError):
                             os.kill(pid, signal.SIGKILL)
                     await self._ended.wait()
-        except (TimeoutError, PermissionError):
+        except TimeoutError, PermissionError:
             return [f"{name} ({pid})" for pid, name in _children_of(os.getpid()).items()]
         return []
 

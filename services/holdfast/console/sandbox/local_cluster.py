@@ -72,7 +72,7 @@ class LocalCluster:
         }
 
     @classmethod
-    def of(cls, state: Path) -> "LocalCluster":
+    def of(cls, state: Path) -> LocalCluster:
         """The cluster that was started from a state folder. Raises HoldfastError."""
         return cls(Path(read_local_state(state).config), state)
 
@@ -160,14 +160,14 @@ class LocalCluster:
         to stop. Raises LaunchError if it does not end."""
         try:
             watched = local_place.Session(local.launcher)
-        except (OSError, OverflowError, ValueError):
+        except OSError, OverflowError, ValueError:
             return  # it is gone
         try:
             if proctable.start_ticks(local.launcher) != local.launcher_ticks:
                 return
             os.kill(local.launcher, signal.SIGTERM)
             _, waiting = await asyncio.wait([watched.ended], timeout=LAUNCHER_STOP)
-        except (ProcessLookupError, FileNotFoundError):
+        except ProcessLookupError, FileNotFoundError:
             return
         finally:
             watched.close()
@@ -189,7 +189,7 @@ class LocalCluster:
         """The bus as `operator`, `reader` or `<service>@<place>`. Raises HoldfastError."""
         return await connect(self.cluster, self.secrets, user, timeout=timeout)
 
-    async def __aenter__(self) -> "LocalCluster":
+    async def __aenter__(self) -> LocalCluster:
         await self.start()
         return self
 

@@ -235,7 +235,7 @@ class LocalPlace:
                 self._session = watched
                 return watched
             watched.close()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             pass
         return None
 

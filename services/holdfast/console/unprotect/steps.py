@@ -80,7 +80,7 @@ class Steps:
                     await self._bring_home()
                 await self._let_go()
             return await self._remove()
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             self._console.print(f"{self._state or 'it is not finished'}; to finish, {AGAIN}")
             raise
 

@@ -10,7 +10,6 @@ import logging
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from holdfast import clock, ids
 from holdfast.bus import readers
@@ -41,6 +40,7 @@ from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.telemetry.metrics import GROUP, NODE
 from holdfast.wire.rehearsals import Standing
+lazy from holdfast.telemetry.otlp import Telemetry
 
 MAX_WAITING = 4096
 AGAIN_AFTER = 1.0
@@ -264,9 +264,6 @@ def _data(raw: bytes, name: str) -> EventData | None:
         return None
 
 
-if TYPE_CHECKING:
-    from holdfast.telemetry.otlp import Telemetry
-
 Values = Iterable[tuple[float, dict[str, str]]]
 _OF_REHEARSALS: dict[str, tuple[str, Callable[[Standing], float | None]]] = {
     "passed": ("{rehearsal}", lambda one: {"passed": 1, "failed": 0}.get(one.outcome)),
@@ -276,7 +273,7 @@ _OF_REHEARSALS: dict[str, tuple[str, Callable[[Standing], float | None]]] = {
 }
 
 
-def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
+def register_gauges(telemetry: Telemetry, state: Callable[[], State]) -> None:
     """Report them from now on."""
 
     def groups() -> Values:

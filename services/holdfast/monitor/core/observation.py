@@ -26,7 +26,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
         *,
         failures: int = 1,
         hold: float = 0.0,
-    ) -> "Observation":
+    ) -> Observation:
         """An observation of this subject; see Observation for `failures` and `hold`."""
         return Observation(
             subject=self,
@@ -38,7 +38,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
             hold=hold,
         )
 
-    def unsupported(self, reason: str) -> "Observation":
+    def unsupported(self, reason: str) -> Observation:
         """The observation that this machine lacks what the probe needs."""
         return Observation(subject=self, state=Health.OK, reason=reason, supported=False)
 

@@ -11,15 +11,13 @@ people would read that a service runs, and then that it failed.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
-T = TypeVar("T")
 ONLY = ""
 """The recipient of a channel that has no list of them."""
 
 
 @dataclass(eq=False, slots=True)
-class Entry(Generic[T]):
+class Entry[T]:
     """One thing that waits."""
 
     item: T
@@ -33,7 +31,7 @@ class Entry(Generic[T]):
     """Why it was given up for some recipients."""
 
 
-class ChannelQueues(Generic[T]):
+class ChannelQueues[T]:
     """At most `limit` entries, in the order of their arrival."""
 
     def __init__(self, limit: int) -> None:
@@ -108,7 +106,7 @@ class ChannelQueues(Generic[T]):
                     )
 
 
-class TakeoverGate(Generic[T]):
+class TakeoverGate[T]:
     """Holds back everything until all that is owed has come, or until `until`."""
 
     def __init__(self, *, owed: int, until: float) -> None:

@@ -188,7 +188,7 @@ def seconds_of(time: str, otherwise: float) -> float:
     """An RFC 3339 time as seconds since 1970."""
     try:
         return datetime.fromisoformat(time).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return otherwise
 
 

@@ -33,7 +33,7 @@ class Ticket:
 
     envelope: Envelope
     channels: int
-    settled: Callable[["Ticket"], None]
+    settled: Callable[[Ticket], None]
 
     def done(self) -> None:
         """One channel has delivered, given up, or knew the event already."""

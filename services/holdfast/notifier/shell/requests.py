@@ -65,7 +65,7 @@ class Requests:
         try:
             async with asyncio.timeout(WITHIN):
                 await self._record.catch_up()
-        except (BusError, TimeoutError):
+        except BusError, TimeoutError:
             if isinstance(request, TroublesRequest):
                 return None  # another notifier may know
             return Refused(reason="the record of events cannot be read now", transient=True)

@@ -23,7 +23,7 @@ class Verdict:
     failed: int = 0
     """How many of the last results have failed outright."""
 
-    def after(self, health: Health, reason: str, *, failures: int = 1) -> "Verdict":
+    def after(self, health: Health, reason: str, *, failures: int = 1) -> Verdict:
         """Return the verdict after a result. A bad one counts after `failures` in a row."""
         if health is Health.OK:
             return Verdict(Health.OK, "")

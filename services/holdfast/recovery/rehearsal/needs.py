@@ -23,6 +23,9 @@ from holdfast.local import cgroup, image
 from holdfast.recovery.behaviour import is_service
 from holdfast.recovery.rehearsal.plan import Cannot
 from holdfast.wire.rehearsals import Result
+lazy from holdfast.kinds.container import clients
+lazy from holdfast.kinds.systemd import family
+lazy from holdfast.kinds.systemd.manager import booted, manager
 
 LEAST_MEMORY = 256 << 20
 BUILD_WITHIN, RUN_WITHIN, EXAMINE_WITHIN = 60.0, 300.0, 45.0
@@ -146,10 +149,6 @@ async def _unfit_here(config: Resource) -> tuple[str, str] | None:
 
 async def _unfit_unit(name: str) -> tuple[str, str] | None:
     # Recovery also runs without the extra `host`.
-    from holdfast.kinds.container import clients
-    from holdfast.kinds.systemd import family
-    from holdfast.kinds.systemd.manager import booted, manager
-
     if not booted():
         return "systemd does not run this machine", LEAVE_OUT
     with contextlib.suppress(ActionFailed):  # the start inside tells what is wrong

@@ -10,6 +10,9 @@ from pathlib import Path
 import msgspec
 
 from holdfast.local import programs
+lazy from holdfast.kinds.base import ActionFailed
+lazy from holdfast.kinds.systemd import family
+lazy from holdfast.kinds.systemd.manager import manager
 
 TARGET = "holdfast-rehearsal.target"
 ARGUMENTS = ["systemd", "--system", f"--unit={TARGET}", "--log-target=journal", "--show-status=no"]
@@ -69,9 +72,6 @@ def prepare() -> None:
 
 async def booted() -> None:
     """Return when systemd answers on D-Bus. The caller limits the time."""
-    from holdfast.kinds.base import ActionFailed
-    from holdfast.kinds.systemd.manager import manager
-
     while True:
         with contextlib.suppress(ActionFailed):
             async with manager() as systemd:
@@ -82,10 +82,6 @@ async def booted() -> None:
 
 async def invocations(name: str) -> dict[str, str]:
     """Which start runs of each unit that must be up. Raises ActionFailed if one is not."""
-    from holdfast.kinds.base import ActionFailed
-    from holdfast.kinds.systemd import family
-    from holdfast.kinds.systemd.manager import manager
-
     async with manager() as systemd:
         needed = family.essential(await family.read(systemd, name))
     if down := next((one for one in needed if not one.up), None):

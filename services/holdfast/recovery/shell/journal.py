@@ -218,7 +218,7 @@ class Journal:
         """The footprint of `GROUP.RESOURCE`; None if there is none that can be read."""
         try:
             return msgspec.json.decode(self._read(self._footprint(name)), type=StoredFootprint)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return None
 
     def store_footprint(self, name: str, footprint: StoredFootprint) -> None:
@@ -232,7 +232,7 @@ class Journal:
         """The stored lease; an empty one if there is none that can be read."""
         try:
             return msgspec.json.decode(self._read(self._lease), type=StoredLease)
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return StoredLease()
 
     def store_lease(self, lease: StoredLease) -> None:

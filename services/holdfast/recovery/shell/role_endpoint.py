@@ -147,7 +147,7 @@ class Endpoint:
                     states = self._standing.states(clock.monotonic(), _alive)
                     writer.write(answer(request, states, self._standing.node))
                     await writer.drain()
-        except (TimeoutError, OSError):
+        except TimeoutError, OSError:
             pass  # whoever asks does so again
         finally:
             with contextlib.suppress(OSError):

@@ -33,7 +33,7 @@ class RolePort:
         try:
             with _datagrams() as link, unix_path.address(self._folder / SOCKET) as name:
                 link.sendto(msgspec.json.encode(self._standing()), name)
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             return False
         except OSError as error:
             _log.debug("the next message to the port of load balancers must do: %r", error)

@@ -108,7 +108,7 @@ class RoleCommands:
     def _read(self) -> dict[str, bool]:
         try:
             return msgspec.json.decode(self._file.read_bytes(), type=dict[str, bool])
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return {}  # then a group that is active here is told as a change
 
     def _write(self) -> None:

@@ -90,7 +90,7 @@ def read(path: str) -> Entry | None:
     file = on_disk(path)
     try:
         about = os.lstat(file)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     if stat.S_ISLNK(about.st_mode):
         return Entry("link", rights.read(file), os.fsencode(os.readlink(file)))

@@ -68,7 +68,7 @@ def _of_private_key(block: bytes) -> bytes:
         return _encode(load(block, None, unsafe_skip_rsa_key_validation=True).public_key())
     except TypeError:
         return _ENCRYPTED
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return b""
 
 

@@ -33,7 +33,7 @@ class Parcel(msgspec.Struct, frozen=True, kw_only=True):
     linked_folders: dict[str, str] = {}
     """By link, the folder that it leads to, unless that is mirrored."""
 
-    def relocated(self) -> "Parcel":
+    def relocated(self) -> Parcel:
         """Return the parcel for a host whose links to folders may lead elsewhere.
 
         Such a link stays, because the parcel may have only a few files of its folder.
@@ -45,7 +45,7 @@ class Parcel(msgspec.Struct, frozen=True, kw_only=True):
                 parcel = parcel._moved(there, here, without=link)
         return parcel
 
-    def _moved(self, old: str, new: str, *, without: str) -> "Parcel":
+    def _moved(self, old: str, new: str, *, without: str) -> Parcel:
         def move(path: str) -> str:
             return new + path.removeprefix(old) if file_trees.is_below(path, [old]) else path
 

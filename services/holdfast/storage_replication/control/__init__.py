@@ -20,8 +20,6 @@ makes its superblock, and the file if that is missing, with `--uuid` and `--size
 Times are seconds, sizes bytes, clocks holdfast.clock.monotonic.
 """
 
-from typing import TypeVar
-
 import msgspec
 
 from holdfast.errors import HoldfastError
@@ -105,8 +103,6 @@ MAX_LINE = 1 << 20
 MAX_ORDERS = 64
 MAX_KEPT = 256
 
-T = TypeVar("T")
-
 
 class BadControl(HoldfastError):
     """A line that is no message of this protocol, or none for this side."""
@@ -150,7 +146,7 @@ def from_data_path(line: bytes) -> FromDataPath:
     return _decode(_from_data_path, line)
 
 
-def _decode(decoder: msgspec.json.Decoder[T], line: bytes) -> T:
+def _decode[T](decoder: msgspec.json.Decoder[T], line: bytes) -> T:
     try:
         return decoder.decode(line)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

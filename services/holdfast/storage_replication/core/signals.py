@@ -33,7 +33,7 @@ class Signals:
 
     def observe(
         self, seen: Observation, problem: str, now: float, mint: Mint
-    ) -> tuple["Signals", Draft | None]:
+    ) -> tuple[Signals, Draft | None]:
         """One probe's result; `problem` is empty if it passed. `now` is monotonic seconds."""
         entity, instance = volume_entity(seen.volume), f"epoch:{seen.epoch}"
         before = self.of(seen.volume, seen.probe)
@@ -75,7 +75,7 @@ class Signals:
         )
         return replace(self, failing=(*others, summary)), draft
 
-    def reword(self, volume: str, probe: str, reason: str) -> "Signals":
+    def reword(self, volume: str, probe: str, reason: str) -> Signals:
         """Replace the reason of a signal. Its state is the same, so there is no event."""
         known = self.of(volume, probe)
         failing = tuple(
@@ -88,7 +88,7 @@ class Signals:
         entity = volume_entity(volume)
         return next((s for s in self.failing if (s.entity, s.probe) == (entity, probe)), None)
 
-    def forget(self, volume: str, keep: tuple[str, ...] = ()) -> "Signals":
+    def forget(self, volume: str, keep: tuple[str, ...] = ()) -> Signals:
         """It is not active any more: its health, but for these probes', is not our business."""
         entity = volume_entity(volume)
         failing = tuple(s for s in self.failing if s.entity != entity or s.probe in keep)

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+lazy from cryptography import x509
+
 from holdfast.bus.certificates import RenewedContext
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
@@ -121,8 +123,6 @@ def admission_of(secrets: Path | None, clients: Iterable[str] = ()) -> Admission
 
 def _name_in(certificate: Path) -> str:
     # Loading it takes a tenth of a second or more, which a data path without TLS saves.
-    from cryptography import x509
-
     subject = x509.load_pem_x509_certificate(certificate.read_bytes()).subject
     names = subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     return str(names[0].value) if names else ""

@@ -30,7 +30,7 @@ Receive = Callable[["Service", FromService], None]
 class Service(asyncio.Protocol):
     """A connection of the service."""
 
-    def __init__(self, desk: "ControlSocket") -> None:
+    def __init__(self, desk: ControlSocket) -> None:
         self._desk = desk
         self._input = bytearray()
         self._transport: asyncio.Transport

@@ -34,19 +34,19 @@ _log = logging.getLogger("holdfast.links")
 class Ends(Protocol):
     """Who is told. Nothing comes after `down`."""
 
-    def up(self, link: "LinkConnection") -> None:
+    def up(self, link: LinkConnection) -> None:
         """It is open, TLS included."""
         ...
 
-    def frame(self, link: "LinkConnection", frame: Frame, payload: memoryview) -> None:
+    def frame(self, link: LinkConnection, frame: Frame, payload: memoryview) -> None:
         """In the order of sending. `payload` is valid only during the call."""
         ...
 
-    def batch_over(self, link: "LinkConnection") -> None:
+    def batch_over(self, link: LinkConnection) -> None:
         """After the frames that came together."""
         ...
 
-    def down(self, link: "LinkConnection") -> None:
+    def down(self, link: LinkConnection) -> None:
         """It is gone, also after `close`."""
         ...
 

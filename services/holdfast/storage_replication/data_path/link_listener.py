@@ -43,7 +43,7 @@ class IncomingLink:
 class Arrival(asyncio.Protocol):
     """A connection before TLS: whoever it is may be nobody of ours, and takes little."""
 
-    def __init__(self, listener: "LinkListener", tls: ssl.SSLContext) -> None:
+    def __init__(self, listener: LinkListener, tls: ssl.SSLContext) -> None:
         self._listener, self._tls = listener, tls
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:

@@ -92,7 +92,7 @@ class Member:
         """The last one that the service has sent."""
 
     @classmethod
-    async def open(cls, settings: Settings) -> "Member":
+    async def open(cls, settings: Settings) -> Member:
         """Raises HoldfastError when it cannot start."""
         given = settings.member
         assert given is not None

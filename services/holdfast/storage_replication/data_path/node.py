@@ -166,7 +166,7 @@ class Node:
             if self.role is not primary:
                 cure = "promote at a higher epoch, if it is still wanted"
                 raise self.not_now("another primary came meanwhile", cure)
-        except (HoldfastError, OSError):
+        except HoldfastError, OSError:
             self.leave()
             self.follow()
             raise

@@ -3,7 +3,7 @@
 import zlib
 from collections.abc import Iterable
 from functools import cache
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -20,7 +20,6 @@ VERSION = 2
 Name = Annotated[str, msgspec.Meta(max_length=255)]
 Size = Annotated[int, msgspec.Meta(le=(1 << 63) - 1)]
 """Bytes, as many as a file may have."""
-T = TypeVar("T")
 _MAX_REASON = 500
 """Characters: it is told on, to the service each second, and in events."""
 _MARKED_AT_ONCE = 64
@@ -78,11 +77,11 @@ class Refusal(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
 
 
-def decode(payload: bytes | memoryview, kind: type[T]) -> T | None:
+def decode[T](payload: bytes | memoryview, kind: type[T]) -> T | None:
     """None: that is no such message."""
     try:
         return msgspec.msgpack.decode(payload, type=kind)
-    except (msgspec.DecodeError, RecursionError):  # the latter: fields nested without end
+    except msgspec.DecodeError, RecursionError:  # the latter: fields nested without end
         return None
 
 

@@ -30,7 +30,7 @@ _MANY_MISSES = 4
 class Watch:
     """Notices writes to a range, from now until `close`."""
 
-    def __init__(self, offset: int, length: int, watches: list["Watch"]) -> None:
+    def __init__(self, offset: int, length: int, watches: list[Watch]) -> None:
         self.offset, self.length, self._watches = offset, length, watches
         self.written = False
         watches.append(self)

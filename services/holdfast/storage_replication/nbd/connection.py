@@ -29,11 +29,11 @@ _log = logging.getLogger("holdfast.nbd")
 class Host(Protocol):
     """What a connection needs of its server."""
 
-    def opened(self, connection: "Connection") -> bool:
+    def opened(self, connection: Connection) -> bool:
         """Whether there is room for one more."""
         ...
 
-    def closed(self, connection: "Connection") -> None:
+    def closed(self, connection: Connection) -> None:
         """It takes no room any more."""
         ...
 

@@ -27,7 +27,7 @@ class Export(msgspec.Struct, kw_only=True):
         """Whether a client that says `name` means this export."""
         return name in (b"", self.name.encode(), (self.name + protocol.OPEN_ENDED).encode())
 
-    def shown_as(self, name: bytes) -> "Export":
+    def shown_as(self, name: bytes) -> Export:
         """What is told to a client that calls it `name`."""
         if name == (self.name + protocol.OPEN_ENDED).encode():
             return msgspec.structs.replace(self, size=protocol.OPEN_ENDED_SIZE)

@@ -95,7 +95,7 @@ class Payload:
         refusal: Refusal | None,
         began: Callable[[int], None],
         ended: Callable[[int], None],
-        over: Callable[["Payload"], None],
+        over: Callable[[Payload], None],
     ) -> None:
         """`began` and `ended` are told the bytes of each piece that the volume is at.
 

@@ -97,5 +97,5 @@ class FilesystemGrowth:
 
         try:
             await self._worker.run(read, READ_WITHIN)
-        except (StillHanging, OSError, Problem):
+        except StillHanging, OSError, Problem:
             self.filled = None

@@ -51,7 +51,7 @@ class Worker:
             await asyncio.shield(future)
 
 
-def _forget(future: "asyncio.Future[None]") -> None:
+def _forget(future: asyncio.Future[None]) -> None:
     """An end that comes too late is nobody's error."""
     if not future.cancelled():
         future.exception()

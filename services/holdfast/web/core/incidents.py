@@ -153,7 +153,7 @@ def _tree(found: Incident) -> Iterator[StepLine]:
 def _between(first: str, later: str) -> float:
     try:
         return (datetime.fromisoformat(later) - datetime.fromisoformat(first)).total_seconds()
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return 0.0
 
 

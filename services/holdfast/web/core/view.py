@@ -1,7 +1,6 @@
 """Everything the page shows, as a function of what was last heard and of the time."""
 
 from collections.abc import Iterator, Mapping
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -20,7 +19,6 @@ from holdfast.wire.notifier import OpenTrouble
 from holdfast.wire.observations import ObservationsReply
 from holdfast.wire.replies import StandbysReply
 
-T = TypeVar("T")
 STALE_AFTER = {
     "status": 5.0,
     "standbys": 15.0,
@@ -32,7 +30,7 @@ STALE_AFTER = {
 """Seconds after which what was heard counts as unknown."""
 
 
-class Heard(msgspec.Struct, Generic[T], frozen=True):
+class Heard[T](msgspec.Struct, frozen=True):
     """A value, and the monotonic time at which it was asked for."""
 
     value: T
@@ -82,7 +80,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 def view(known: Known, cluster: ClusterFile, now: float) -> View:
     """`now` in the monotonic seconds of `Heard.at`."""
 
-    def fresh(name: str, heard: Heard[T] | None) -> T | None:
+    def fresh[T](name: str, heard: Heard[T] | None) -> T | None:
         return heard.value if heard and now - heard.at <= STALE_AFTER[name] else None
 
     sources = ((name, getattr(known, name)) for name in STALE_AFTER)

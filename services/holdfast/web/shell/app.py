@@ -7,7 +7,6 @@ import logging
 import os
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from starlette.applications import Starlette
@@ -33,7 +32,6 @@ from holdfast.web.shell.actions import Result, carry_out, predict
 from holdfast.web.shell.sessions import Credentials, Sessions
 from holdfast.web.shell.watcher import Watcher
 
-T = TypeVar("T")
 STATIC = Path(__file__).parent.parent / "static"
 MOST_VIEWERS, MOST_ACTIONS, MOST_BODY_BYTES = 64, 8, 8192
 BODY_WITHIN, TURN_WITHIN = 10.0, 60.0
@@ -202,7 +200,7 @@ class Application:
             self._computing.release()
 
 
-async def _body(request: Request, kind: type[T]) -> T:
+async def _body[T](request: Request, kind: type[T]) -> T:
     """Raises HTTPException."""
     raw = b""
     try:
@@ -212,7 +210,7 @@ async def _body(request: Request, kind: type[T]) -> T:
                 if len(raw) > MOST_BODY_BYTES:
                     raise HTTPException(413, f"A request may have {MOST_BODY_BYTES} bytes.")
         return msgspec.json.decode(raw, type=kind)
-    except (TimeoutError, ClientDisconnect):
+    except TimeoutError, ClientDisconnect:
         raise HTTPException(408, "The request did not arrive in full.") from None
     except (ValueError, RecursionError) as error:
         raise HTTPException(400, f"The request cannot be used: {error}") from None

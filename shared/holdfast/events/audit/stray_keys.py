@@ -18,7 +18,7 @@ def describe_stray_key(raw: bytes) -> str:
         event = json.loads(raw, object_pairs_hook=_require_unique, parse_int=str, parse_float=str)
     except _Repeated as repeated:
         return f"it has the key {repeated.args[0][:60]!r} twice"
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return "a part of it is not valid JSON"
     unknown = event.keys() - _ENVELOPE_KEYS
     return f"it has the unknown key {min(unknown)[:60]!r}" if unknown else ""

@@ -25,7 +25,7 @@ class Step:
 
     envelope: Envelope
     data: EventData | None
-    children: list["Step"] = field(default_factory=list)
+    children: list[Step] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

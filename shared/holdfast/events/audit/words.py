@@ -146,7 +146,7 @@ class Words:
 def _seconds(earlier: str, later: str) -> float:
     try:
         return (datetime.fromisoformat(later) - datetime.fromisoformat(earlier)).total_seconds()
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return float("inf")
 
 
@@ -181,7 +181,7 @@ def _said(data: OperatorRequest, cluster: str, key: str) -> str:
             },
             FenceRequest,
         )
-    except (msgspec.DecodeError, IndexError):
+    except msgspec.DecodeError, IndexError:
         return ""
     return text(request, cluster)
 
@@ -206,5 +206,5 @@ def configuration_of(data: OperatorRequest, cluster: str) -> Configuration | Non
             },
             Configuration,
         )
-    except (msgspec.DecodeError, msgspec.ValidationError, IndexError, KeyError, ValueError):
+    except msgspec.DecodeError, msgspec.ValidationError, IndexError, KeyError, ValueError:
         return None

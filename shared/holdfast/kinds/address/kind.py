@@ -84,7 +84,7 @@ class Ownership:
         self._owner = owner
 
 
-def make(config: AddressResource, site: Site) -> "AddressKind":
+def make(config: AddressResource, site: Site) -> AddressKind:
     """For recovery."""
     path = site.log.with_suffix(f".{config.ending()}.owner")
     routed = route.of(config.ip, config.routed_by, site) if config.routed_by else None

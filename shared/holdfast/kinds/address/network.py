@@ -140,7 +140,7 @@ def _refused(what: str, error: OSError) -> ActionFailed:
 
 
 @contextmanager
-def changes() -> Iterator["Changes"]:
+def changes() -> Iterator[Changes]:
     """Subscribe to changes of links and addresses: from here on none is missed."""
     with netlink.subscribe(netlink.LINK_EVENTS | netlink.ADDRESS_EVENTS) as kernel:
         yield Changes(kernel)

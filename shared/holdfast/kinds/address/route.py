@@ -34,10 +34,10 @@ ASKED_FOR = 180.0
 """Seconds for which a standby goes on checking after it was last asked whether it is ready."""
 _WRITE_WITHIN = 2.0
 _log = logging.getLogger("holdfast.recovery")
-_routes: dict[str, "Route"] = {}
+_routes: dict[str, Route] = {}
 
 
-def of(ip: str, routed_by: Sequence[str], site: Site) -> "Route":
+def of(ip: str, routed_by: Sequence[str], site: Site) -> Route:
     """Return the one route of an address. It takes a changed command at once."""
     route = _routes.get(ip)
     if route is None or route.site.dead_man is not site.dead_man:
@@ -46,7 +46,7 @@ def of(ip: str, routed_by: Sequence[str], site: Site) -> "Route":
     return route
 
 
-def known(ip: str) -> "Route | None":
+def known(ip: str) -> Route | None:
     """Return the route of an address of the cluster file, if this process is recovery."""
     return _routes.get(ip)
 

@@ -23,5 +23,5 @@ def read(file: Path) -> Note | None:
     """Return the note, or None if there is none that can be read."""
     try:
         return msgspec.json.decode(file.read_bytes(), type=Note)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None

@@ -15,7 +15,7 @@ LINK_BACK_WITHIN = 3.0
 POLL_AGAIN = 1.0
 
 
-def make(config: AddressResource, known: ResourceState) -> "AddressWatcher":
+def make(config: AddressResource, known: ResourceState) -> AddressWatcher:
     """For the monitor."""
     return AddressWatcher(config)
 

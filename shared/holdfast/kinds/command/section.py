@@ -31,7 +31,7 @@ class CommandResource(
         stop, probe = self.wrapped(self.stop), self.wrapped(self.probe)
         return stop, probe, self.environment
 
-    def commands(self) -> "CommandResource":
+    def commands(self) -> CommandResource:
         """As the configured user runs them."""
         start, stop, probe = map(self.wrapped, (self.start, self.stop, self.probe))
         return replace(self, start=start, stop=stop, probe=probe, user=None, umask=None, limits={})

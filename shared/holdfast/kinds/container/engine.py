@@ -183,7 +183,7 @@ class Engine:
         try:
             path = f"/containers/{quote(one)}/logs"
             return log_lines(await self._call("GET", path, stdout=1, stderr=1, tail=lines))
-        except (Refused, Unsure):
+        except Refused, Unsure:
             return []
 
     async def described(self, path: str) -> dict[str, Any]:
@@ -207,7 +207,7 @@ class Engine:
             await self._call("DELETE", f"/volumes/{quote(one['Name'])}")
 
     @asynccontextmanager
-    async def events(self, filters: dict[str, list[str]]) -> AsyncIterator["EventStream"]:
+    async def events(self, filters: dict[str, list[str]]) -> AsyncIterator[EventStream]:
         """From here on nothing that happens to these containers is missed."""
         wanted = msgspec.json.encode({"type": ["container"], **filters}).decode()
         target = f"/events?{urlencode({'filters': wanted})}"

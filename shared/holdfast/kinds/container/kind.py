@@ -36,7 +36,7 @@ REPORT_WITHIN = 3.0
 """Seconds before a start's time is over in which a service that fails is reported with its log."""
 
 
-def make(config: ContainerResource, host: Host) -> "ContainerKind":
+def make(config: ContainerResource, host: Host) -> ContainerKind:
     """For recovery."""
     return ContainerKind(config, host.node)
 

@@ -119,5 +119,5 @@ async def passes(engine: Engine, one: Container) -> bool:
     try:
         async with asyncio.timeout(check.timeout / SECOND or CHECK_WITHIN):
             return await engine.execute(one.id, command) == 0
-    except (Refused, TimeoutError):
+    except Refused, TimeoutError:
         return False

@@ -21,7 +21,7 @@ RETRIES = 3
 """Failures in a row that make a container unhealthy, unless its health check names a number."""
 
 
-def make(config: ContainerResource, known: ResourceState) -> "ContainerWatcher":
+def make(config: ContainerResource, known: ResourceState) -> ContainerWatcher:
     """For the monitor."""
     count = known.instance.rpartition("/")[2]
     return ContainerWatcher(config, int(count) if count.isdecimal() else 1)

@@ -67,7 +67,7 @@ def written(uri: str) -> list[tuple[int, int]] | None:
     try:
         extents = orjson.loads(output) if code == 0 else None
         return extents and [(e["offset"], e["length"]) for e in extents if not e["type"] & _ZERO]
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None
 
 

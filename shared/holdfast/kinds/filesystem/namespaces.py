@@ -189,7 +189,7 @@ def _within(namespace: Namespace, act: Callable[[], bytes]) -> bytes:
 def _enter(namespace: Namespace) -> None:
     try:
         _enter_through(namespace.files, namespace.name, namespace.viewer)
-    except (FileNotFoundError, ProcessLookupError, PermissionError):  # the member may have ended
+    except FileNotFoundError, ProcessLookupError, PermissionError:  # the member may have ended
         if namespace.fallback in ((), namespace.files):
             raise
         _enter_through(namespace.fallback, namespace.name)

@@ -32,7 +32,7 @@ class Seen(msgspec.Struct, frozen=True):
     source: str
 
     @classmethod
-    def of(cls, mount: Mount) -> "Seen":
+    def of(cls, mount: Mount) -> Seen:
         """As the mount table has it."""
         return cls(mount.id, mount.device, mount.root, mount.type, mount.source)
 
@@ -104,5 +104,5 @@ def unmounting(note: Note) -> bool:
     """Whether the process that unmounts it still runs."""
     try:
         return bool(note.pid) and proctable.start_ticks(note.pid) == note.ticks
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False

@@ -35,7 +35,7 @@ _HEALTH: dict[int, Health] = {
 }
 
 
-def make(config: FilesystemResource, known: ResourceState) -> "FilesystemWatcher":
+def make(config: FilesystemResource, known: ResourceState) -> FilesystemWatcher:
     """For the monitor."""
     return FilesystemWatcher(config)
 

@@ -154,7 +154,7 @@ def _reusable(path: str, copy: str, found: Scan) -> list[str]:
     for name, about in walk(copy):
         try:
             kind = stat.S_IFMT(os.lstat(f"{path}/{name}").st_mode)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             if stat.S_ISREG(about.st_mode) and about.st_nlink == 1:
                 orphans[about.st_size, about.st_mtime_ns] = name
             continue
@@ -237,7 +237,7 @@ class _Progress:
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
-    def __enter__(self) -> "_Progress":
+    def __enter__(self) -> _Progress:
         self._thread.start()
         return self
 

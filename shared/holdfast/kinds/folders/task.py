@@ -7,7 +7,7 @@ import contextlib
 import hashlib
 import os
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 import msgspec
 
@@ -109,9 +109,6 @@ class Copying(msgspec.Struct, frozen=True, kw_only=True):
     total: int
 
 
-_Note = TypeVar("_Note", Started, Request, Outcome)
-
-
 def printable(sentence: str) -> str:
     """For JSON and terminals: a file's name may hold any bytes. Pure."""
     return "".join(letter if letter.isprintable() else "?" for letter in sentence)
@@ -123,7 +120,7 @@ def notes(task: Task) -> Path:
     return NOTES / f"{Path(task.store).name}-{which}"
 
 
-def read(task: Task, kind: type[_Note]) -> _Note | None:
+def read[Note: (Started, Request, Outcome)](task: Task, kind: type[Note]) -> Note | None:
     """The note of that kind, if there is one. Raises OSError."""
     with contextlib.suppress(FileNotFoundError):
         return msgspec.json.decode((notes(task) / kind.__name__).read_bytes(), type=kind)
@@ -136,7 +133,7 @@ def write(task: Task, note: Started | Request | Outcome) -> None:
     replace_atomically(notes(task) / type(note).__name__, msgspec.json.encode(note), mode=0o644)
 
 
-def remove(task: Task, kind: type[_Note]) -> bool:
+def remove[Note: (Started, Request, Outcome)](task: Task, kind: type[Note]) -> bool:
     """Whether there was a note of that kind: of two who remove a request, only one has it."""
     try:
         (notes(task) / kind.__name__).unlink()

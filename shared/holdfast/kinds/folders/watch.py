@@ -17,7 +17,7 @@ POLL_INTERVAL, WHILE_MOVING = 1.0, 0.25
 IDS_INTERVAL = 30.0
 
 
-def make(config: FoldersResource, known: ResourceState) -> "FoldersWatcher":
+def make(config: FoldersResource, known: ResourceState) -> FoldersWatcher:
     """For the monitor."""
     return FoldersWatcher(config.task())
 

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import json
-from typing import TypeVar
 
 import msgspec
 
@@ -19,7 +18,6 @@ MAX_OUTPUT = 1200
 """Characters of Base64 that are read of a program's output."""
 FIRST_POLL, LONGEST_POLL = 0.1, 2.0
 MISSED_POLLS = 3
-T = TypeVar("T")
 
 
 class Silent(ActionFailed):
@@ -130,7 +128,7 @@ class Agent:
         info = await self._ask("guest-info", _Info)
         return set(commands) <= {one.name for one in info.supported_commands if one.enabled}
 
-    async def _ask(
+    async def _ask[T](
         self, command: str, shape: type[T], arguments: object = None, within: int = ANSWER_WITHIN
     ) -> T:
         request = {"execute": command, "arguments": arguments or {}}
@@ -144,7 +142,7 @@ class Agent:
         return parse(text, shape)
 
 
-def parse(text: str, shape: type[T]) -> T:
+def parse[T](text: str, shape: type[T]) -> T:
     """The value of an answer. Raises Refused for any other text."""
     if len(text) > MAX_ANSWER:
         raise Refused(f"the guest agent's answer is longer than {MAX_ANSWER} characters")

@@ -33,7 +33,7 @@ OWN_SHARE = 0.95
 Check = Callable[[], Awaitable[str]]
 
 
-def make(config: GuestServiceResource, host: Host) -> "GuestServiceKind":
+def make(config: GuestServiceResource, host: Host) -> GuestServiceKind:
     """For recovery."""
     guest = host.guest if isinstance(host, Site) else None
     domain = Domain(guest.domain) if isinstance(guest, VmResource) else None

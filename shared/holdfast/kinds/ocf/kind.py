@@ -37,7 +37,7 @@ class OcfKind(CommandKind):
         try:
             async with asyncio.timeout(action.timeout / 4):
                 wrong = unfit(await describe(self._section.program), self._section.parameters)
-        except (Unable, TimeoutError):
+        except Unable, TimeoutError:
             wrong = ""  # its probe has the say
         if wrong:
             raise Unable(wrong)

@@ -15,7 +15,7 @@ ANSWER_WITHIN = 10.0
 MAX_BYTES = 1024 * 1024
 _DURATION = re.compile(r"\s*([0-9]{1,9}(?:\.[0-9]+)?)\s*([a-z]*)\s*")
 _UNITS = {"": 1, "s": 1, "sec": 1, "ms": 0.001, "m": 60, "min": 60, "h": 3600, "hr": 3600}
-_known: dict[tuple[str, int], "Agent"] = {}
+_known: dict[tuple[str, int], Agent] = {}
 
 
 @dataclass(frozen=True, slots=True)

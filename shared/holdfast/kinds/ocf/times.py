@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from holdfast.config.model import ClusterFile
 from holdfast.kinds.base import Unable
@@ -23,8 +23,6 @@ LONGEST = 3600.0
 _PROMOTED = ("Promoted", "Master")
 _advertised: dict[Path, tuple[Action, ...]] = {}
 """The actions of each agent that this process has asked; none if it has never answered."""
-
-Section = TypeVar("Section")
 
 
 def lengthened(config: OcfResource, actions: Iterable[Action]) -> OcfResource:
@@ -50,7 +48,7 @@ def lengthened(config: OcfResource, actions: Iterable[Action]) -> OcfResource:
     return replace(config, **longer)
 
 
-def timed(config: Section) -> Section:
+def timed[Section](config: Section) -> Section:
     """Return a resource with the times of its agent, as far as this process has learnt them."""
     if not isinstance(config, OcfResource):
         return config

@@ -36,7 +36,7 @@ KILL_GRACE = 5.0
 _log = logging.getLogger("holdfast.recovery")
 
 
-def make(config: SystemdResource, host: Host) -> "SystemdKind":
+def make(config: SystemdResource, host: Host) -> SystemdKind:
     """For recovery."""
     return SystemdKind(config)
 

@@ -142,7 +142,7 @@ def home_of(user: str) -> str:
     """Return the folder in which cron starts the jobs of a user."""
     try:
         return pwd.getpwnam(user).pw_dir or "/"
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return "/"
 
 

@@ -32,7 +32,7 @@ _SAYS = {
 _SAYS[PausedBy.UNSEEN] = _SAYS[PausedBy.HOLD]
 
 
-def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
+def make(config: SystemdResource, known: ResourceState) -> SystemdWatcher:
     """For the monitor."""
     holds = config.stop_holds is True
     return SystemdWatcher(
@@ -47,7 +47,7 @@ class Streak:
     crashes: int = 0
     up_since: float | None = None
 
-    def after(self, crashes: int, *, up: bool, now: float) -> "Streak":
+    def after(self, crashes: int, *, up: bool, now: float) -> Streak:
         """With new crashes, and the unit's state at `now`. Pure."""
         stable = self.up_since is not None and now - self.up_since >= STABLE_AFTER
         since = now if crashes or self.up_since is None else self.up_since

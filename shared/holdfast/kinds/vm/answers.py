@@ -58,7 +58,7 @@ def returned(answer: str) -> object:
     """The result in an answer of the agent or of QEMU's monitor; None if there is none."""
     try:
         whole = msgspec.json.decode(answer)
-    except (ValueError, RecursionError, msgspec.DecodeError):
+    except ValueError, RecursionError, msgspec.DecodeError:
         return None
     return whole.get("return") if isinstance(whole, dict) else None
 

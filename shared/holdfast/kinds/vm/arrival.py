@@ -26,7 +26,7 @@ class Arrival:
 
     @staticmethod
     @functools.cache
-    def of(domain: str) -> "Arrival":
+    def of(domain: str) -> Arrival:
         """The same object for every kind of the domain: a new cluster file makes new kinds."""
         return Arrival(domain)
 

@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
-from typing import TypeVar
 from xml.etree import ElementTree
 
 from holdfast.kinds.base import Unable
@@ -26,7 +25,6 @@ from holdfast.local.netlink import Interface
 
 WITHIN = 10.0
 _BRIDGE, _TABLE = "guests", 100
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -157,7 +155,7 @@ def _ip(*arguments: str) -> None:
         raise Unable(f"its network cannot be built: `ip {' '.join(arguments)}`: {ended.diagnosis}")
 
 
-async def _inside(namespace: Path, call: Callable[[], T]) -> T:
+async def _inside[T](namespace: Path, call: Callable[[], T]) -> T:
     """The call, in a thread that enters the network namespace and ends afterwards."""
 
     def entered() -> T:

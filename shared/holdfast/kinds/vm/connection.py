@@ -43,7 +43,7 @@ _ENVIRONMENT = {
 class Connection:
     """Shared by all who use `shared` on one event loop."""
 
-    _open: ClassVar[dict[asyncio.AbstractEventLoop, "Connection"]] = {}
+    _open: ClassVar[dict[asyncio.AbstractEventLoop, Connection]] = {}
 
     def __init__(self) -> None:
         self._users = 0
@@ -55,7 +55,7 @@ class Connection:
 
     @classmethod
     @contextlib.asynccontextmanager
-    async def shared(cls) -> AsyncIterator["Connection"]:
+    async def shared(cls) -> AsyncIterator[Connection]:
         """The connection of this event loop. Its programs end with its last user."""
         loop = asyncio.get_running_loop()
         self = cls._open.setdefault(loop, cls())

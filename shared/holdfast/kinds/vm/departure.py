@@ -10,7 +10,7 @@ import tempfile
 from collections.abc import Callable, Coroutine
 from math import inf
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 from xml.sax.saxutils import escape
 
@@ -50,7 +50,6 @@ _CURES = {
     "already exists with uuid": "define the domain with the same UUID on every node",
 }
 _background: set[asyncio.Task[Any]] = set()
-T = TypeVar("T")
 
 
 class Departure:
@@ -269,7 +268,7 @@ async def _state(libvirt: Connection, domain: str) -> State:
     return State.parse(await libvirt.ask("domstate", "--reason", domain))
 
 
-def _in_background(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def _in_background[T](work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     _background.add(task := asyncio.create_task(work, name="end of a migration"))
     task.add_done_callback(_background.discard)
     return task

@@ -38,7 +38,7 @@ LONGEST_PAUSE, FAILURES_REPORTED = 10.0, 3
 FINISH_WITHIN = 2.0
 _log = logging.getLogger("holdfast.recovery")
 # By domain: a change of the cluster file replaces the kind while its guest runs.
-_mirrors: dict[str, "_Mirror"] = {}
+_mirrors: dict[str, _Mirror] = {}
 _turns = defaultdict[str, threading.Lock](threading.Lock)
 _changes = files.Changes()
 
@@ -117,7 +117,7 @@ class FirmwareState:
 class _Mirror:
     """Copies the changes of a running guest."""
 
-    def __init__(self, store: "_Store", qemu: Qemu) -> None:
+    def __init__(self, store: _Store, qemu: Qemu) -> None:
         self.store, self._qemu = store, qemu
         self.saved, self.trouble = False, ""
         self._definition: Element | None = None

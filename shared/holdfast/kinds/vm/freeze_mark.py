@@ -25,7 +25,7 @@ def age(domain: str) -> float | None:
     """Return the seconds since the domain was marked, or None if it has no readable mark."""
     try:
         return clock.monotonic() - float((guard.MARKS / f"{domain}{_SUFFIX}").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -50,7 +50,7 @@ GUARD_PAUSES = (1.0, 2.0, 5.0, 15.0, 60.0, 300.0, 0.0)
 _log = logging.getLogger("holdfast.recovery")
 
 
-def make(config: VmResource, host: Host) -> "VmKind":
+def make(config: VmResource, host: Host) -> VmKind:
     """For recovery."""
     return VmKind(config, host if isinstance(host, Site) else None)
 

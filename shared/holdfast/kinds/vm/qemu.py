@@ -90,7 +90,7 @@ def find(domain: str) -> Qemu | None:
         qemu = Qemu(pid)
         arguments = proctable.arguments(pid)
         program = proctable.name(pid)
-    except (FileNotFoundError, ProcessLookupError, ValueError):
+    except FileNotFoundError, ProcessLookupError, ValueError:
         return None
     # The file outlives QEMU while libvirt is away, and the number may have been reused.
     names = (one.partition(",")[0] for one in arguments)

@@ -11,7 +11,7 @@ import signal
 from collections.abc import Coroutine
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 from xml.etree import ElementTree
 
@@ -47,9 +47,8 @@ LINES, TAIL = 15, 8192
 ENDS_WITHIN = 10.0
 _TERMINAL_CODES = re.compile(r"\x1b(?:\[[0-9;?=]*[A-Za-z]|c)")
 _OF_QEMU = re.compile(r"(?:\S+Z )?(?:qemu[\w-]*|kvm): ", re.IGNORECASE)
-T = TypeVar("T")
 
-_guests: dict[str, "Guest"] = {}
+_guests: dict[str, Guest] = {}
 """By the name of the clone, from `start` to `remove`."""
 
 
@@ -125,7 +124,7 @@ async def remove(id: str, notes: Path) -> None:
         raise ActionFailed(f"libvirt's files of the rehearsal stay: {error}") from error
 
 
-def guest(config: VmResource, stage: Stage) -> "Guest":
+def guest(config: VmResource, stage: Stage) -> Guest:
     """The clone that this run has started."""
     return _guests[clones.name(stage.id, config.domain)]
 
@@ -210,7 +209,7 @@ class Guest:
             self._awaited = awaited
             await asyncio.sleep(ASK_EVERY)
 
-    async def during(self, work: Coroutine[Any, Any, T], within: float) -> T:
+    async def during[T](self, work: Coroutine[Any, Any, T], within: float) -> T:
         """The result of work that waits for the guest. Raises ActionFailed if the guest fails."""
         working, watching = asyncio.create_task(work), asyncio.create_task(self._watch())
         try:

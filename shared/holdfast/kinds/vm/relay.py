@@ -125,7 +125,7 @@ class _Relay:
                     writer.write(self._greeting(channel))
                     if await reader.readline() != _ADMITTED:
                         raise ConnectionResetError
-            except (ConnectionResetError, BrokenPipeError):
+            except ConnectionResetError, BrokenPipeError:
                 cure = "see the log of its recovery"
                 raise _Broken(f"{peer} does not admit this migration: {cure}") from None
             except (OSError, _Refused) as error:
@@ -227,7 +227,7 @@ class _Relay:
                     line = await reader.readline()
         except TimeoutError:
             raise _Broken(f"{peer} was silent for {SILENCE:g} s: see the network") from None
-        except (OSError, ValueError):
+        except OSError, ValueError:
             line = b""
         said = printable(line.decode(errors="replace"))
         raise _Broken(f"on {peer}, {said}" if said else f"{peer} has closed the tunnel")

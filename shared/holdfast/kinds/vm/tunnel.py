@@ -128,7 +128,7 @@ async def _resolve(host: str, port: int) -> tuple[socket.AddressFamily, Any]:
 class _Port:
     """Listens while a source is awaited, and hands each connection to the relay of its move."""
 
-    _open: ClassVar[dict[Any, "_Port"]] = {}
+    _open: ClassVar[dict[Any, _Port]] = {}
 
     def __init__(self, family: socket.AddressFamily, address: Any) -> None:
         self._address, self._loop = address, asyncio.get_running_loop()
@@ -139,7 +139,7 @@ class _Port:
         self._loop.add_reader(self._server, self._accept)
 
     @classmethod
-    def at(cls, family: socket.AddressFamily, address: Any) -> "_Port":
+    def at(cls, family: socket.AddressFamily, address: Any) -> _Port:
         """The one that listens there, or a new one. Raises OSError."""
         if address not in cls._open:
             cls._open[address] = cls(family, address)

@@ -26,7 +26,7 @@ MAX_QUEUES = 64
 _EVENTS = ("", "lifecycle", "reboot", "watchdog", "agent-lifecycle")
 
 
-def make(config: VmResource, known: ResourceState) -> "VmWatcher":
+def make(config: VmResource, known: ResourceState) -> VmWatcher:
     """For the monitor."""
     return VmWatcher(config)
 
@@ -166,7 +166,7 @@ class VmWatcher:
                             break
                         if answers.number(status, "inuse"):
                             return True
-        except (NoAnswer, TimeoutError):
+        except NoAnswer, TimeoutError:
             return True
         except ActionFailed:
             pass

@@ -28,7 +28,7 @@ DRAIN_SHARE = 0.7
 """Of the stop's time. A release that used all of it would count as a failed stop."""
 
 
-def make(config: VolumeResource, site: Site) -> "VolumeKind":
+def make(config: VolumeResource, site: Site) -> VolumeKind:
     """For recovery."""
     served = site.volumes.get(config.volume, "")
     return VolumeKind(config, node=site.node, boot=site.boot, bus=site.bus, served=served)

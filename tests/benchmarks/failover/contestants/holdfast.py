@@ -110,22 +110,22 @@ class Holdfast(OnNodes):
         )
 
     @classmethod
-    def fenced(cls, lab: Lab, folder: Path) -> "Holdfast":
+    def fenced(cls, lab: Lab, folder: Path) -> Holdfast:
         """As it is recommended."""
         return cls(lab, folder, name="holdfast")
 
     @classmethod
-    def slow_device(cls, lab: Lab, folder: Path) -> "Holdfast":
+    def slow_device(cls, lab: Lab, folder: Path) -> Holdfast:
         """With a fence device that takes as long as real ones."""
         return cls(lab, folder, name="holdfast-slow-device", slow=True)
 
     @classmethod
-    def lease_only(cls, lab: Lab, folder: Path) -> "Holdfast":
+    def lease_only(cls, lab: Lab, folder: Path) -> Holdfast:
         """Without a fence device: the end of the old owner's lease is the proof."""
         return cls(lab, folder, name="holdfast-lease-only", fenced=False)
 
     @classmethod
-    def fast(cls, lab: Lab, folder: Path) -> "Holdfast":
+    def fast(cls, lab: Lab, folder: Path) -> Holdfast:
         """For networks that do not stall."""
         return cls(lab, folder, name="holdfast-fast", profile="fast")
 

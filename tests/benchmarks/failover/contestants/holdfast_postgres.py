@@ -182,7 +182,7 @@ class Postgres(Holdfast):
         command += ["--config", str(self._config), "--secrets", str(self._secrets)]
         try:
             await asyncio.to_thread(self.nodes[WITNESS].run, *command, timeout=COMMAND_WITHIN)
-        except (LookupError, subprocess.CalledProcessError):
+        except LookupError, subprocess.CalledProcessError:
             return False
         return True
 

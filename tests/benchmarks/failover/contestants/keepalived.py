@@ -131,6 +131,6 @@ class Keepalived(OnNodes):
             for host in HOSTS:
                 exchange(f"http://{self.lab.address(host)}:{PORT}", "GET", "/healthz", timeout=ASK)
             exchange(self.urls["address"], "GET", "/healthz", timeout=ASK)
-        except (LookupError, subprocess.SubprocessError, ExchangeError):
+        except LookupError, subprocess.SubprocessError, ExchangeError:
             return False
         return True

@@ -200,5 +200,5 @@ class Pacemaker(OnNodes):
         """What a command on the witness says; None if it fails."""
         try:
             return await asyncio.to_thread(self.nodes[WITNESS].run, *command, text=text)
-        except (LookupError, subprocess.SubprocessError):
+        except LookupError, subprocess.SubprocessError:
             return None

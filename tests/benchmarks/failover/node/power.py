@@ -43,7 +43,7 @@ class PowerSwitch:
                 line = (await reader.readline()).decode(errors="replace")
                 writer.write(f"{await self._answer(line)}\n".encode())
                 await writer.drain()
-        except (ValueError, OSError, TimeoutError):
+        except ValueError, OSError, TimeoutError:
             pass  # whoever asked got no answer, which proves nothing
         finally:
             writer.close()

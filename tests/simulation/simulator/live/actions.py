@@ -17,7 +17,7 @@ arrived, and resumes it; they last longer than all time-outs together."""
 
 
 class GuestAction(Action):
-    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+    def __init__(self, recovery: RecoveryService, actor: Actor, order: RunAction) -> None:
         super().__init__(recovery, actor, order)
         self._world, self._place = recovery.world, recovery.place
         self._guests, self._group = recovery.world.guests, order.group

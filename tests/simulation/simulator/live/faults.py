@@ -20,7 +20,7 @@ SHARE = 0.15
 
 
 class LiveFaults:
-    def __init__(self, world: "World", faults: "Faults") -> None:
+    def __init__(self, world: World, faults: Faults) -> None:
         self._world, self._faults = world, faults
         self._chance = Random(f"migrations of {world.seed}")
         self._calm_until = 0.0

@@ -34,7 +34,7 @@ class Arrival:
 class Guests:
     """Raises Violation."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.groups = [
             name for name, group in world.file.groups.items() if group.resources[GUEST].is_guest

@@ -37,7 +37,7 @@ class Handed:
 class Record:
     """What the server knows."""
 
-    def __init__(self, scene: "Scene") -> None:
+    def __init__(self, scene: Scene) -> None:
         self._scene = scene
         self._made = False
         self.events: list[Envelope] = []
@@ -58,12 +58,12 @@ class Record:
         """Whether nothing is left to be handed out, or acknowledged."""
         return self._next == len(self.events) and not self._pending
 
-    def is_at_work(self, one: "BusOf") -> bool:
+    def is_at_work(self, one: BusOf) -> bool:
         """Whether it is this notifier that is given events; the others stand by."""
         at_work, until = self._at_work
         return at_work is one and self._scene.engine.now < until
 
-    def asked(self, asker: "BusOf") -> bool:
+    def asked(self, asker: BusOf) -> bool:
         """The same, of one that asks for events: it takes the place of one that asks no more."""
         if self.is_at_work(asker) or self._scene.engine.now >= self._at_work[1]:
             self._at_work = (asker, self._scene.engine.now + STAND_BY)
@@ -126,7 +126,7 @@ class Record:
 class Message:
     """`nats.aio.msg.Msg`, as far as it is used."""
 
-    def __init__(self, scene: "Scene", notifier: "NotifierService", handed: Handed) -> None:
+    def __init__(self, scene: Scene, notifier: NotifierService, handed: Handed) -> None:
         self._scene, self._notifier, self._number = scene, notifier, handed.number
         envelope = scene.record.events[handed.number]
         self.data, self.headers = encode_envelope(envelope), None
@@ -159,7 +159,7 @@ class Message:
 class BusOf:
     """What the intake asks of the bus and of JetStream."""
 
-    def __init__(self, scene: "Scene", notifier: "NotifierService") -> None:
+    def __init__(self, scene: Scene, notifier: NotifierService) -> None:
         self._scene, self._notifier = scene, notifier
 
     @property
@@ -167,7 +167,7 @@ class BusOf:
         """Whether the server is reached."""
         return self._notifier.connected
 
-    def jetstream(self, timeout: float) -> "BusOf":
+    def jetstream(self, timeout: float) -> BusOf:
         """It is all here."""
         return self
 
@@ -190,7 +190,7 @@ class BusOf:
         """Whether it is at work."""
         return self._notifier.place.name if self._scene.record.is_at_work(self) else None
 
-    async def pull_subscribe_bind(self, _name: str, stream: str, priority_group: str) -> "BusOf":
+    async def pull_subscribe_bind(self, _name: str, stream: str, priority_group: str) -> BusOf:
         """From now on `fetch` gives events."""
         self._require()
         return self

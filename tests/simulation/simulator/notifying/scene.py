@@ -42,13 +42,13 @@ DONE_WITHIN = 400.0
 class Told:
     """What reached people, and what they were told did not: the truth to compare with."""
 
-    def __init__(self, scene: "Scene") -> None:
+    def __init__(self, scene: Scene) -> None:
         self._scene = scene
         self.words: dict[str, object] = {}
         self.reached: set[tuple[str, str]] = set()
         self.given_up: set[tuple[str, str]] = set()
 
-    def tell(self, notifier: "NotifierService", channel: str, envelope: Envelope) -> None:
+    def tell(self, notifier: NotifierService, channel: str, envelope: Envelope) -> None:
         """Somebody reads it."""
         event, words = envelope.id, line(envelope)
         if self.words.setdefault(event, words) != words:
@@ -82,7 +82,7 @@ class Told:
 class Channel:
     """A way out that is slow, fails, or does what it says it did not."""
 
-    def __init__(self, notifier: "NotifierService", name: str) -> None:
+    def __init__(self, notifier: NotifierService, name: str) -> None:
         self._notifier, self._name = notifier, name
         self.attempts = 4 if name == "wiki" else None
 
@@ -104,7 +104,7 @@ class Channel:
 class Kept(Delivered):
     """The list of one channel, on a simulated disk."""
 
-    def __init__(self, notifier: "NotifierService", channel: str) -> None:
+    def __init__(self, notifier: NotifierService, channel: str) -> None:
         self._notifier = notifier
         self._on_disk = notifier.scene.remembered[notifier.place.name, channel]
         self._ids = dict(self._on_disk)
@@ -121,7 +121,7 @@ class NotifierService(Service):
 
     slot = title = "notifier"
 
-    def __init__(self, scene: "Scene", place: Place) -> None:
+    def __init__(self, scene: Scene, place: Place) -> None:
         world: Any = scene
         super().__init__(world, place)
         wires: Any = scene.wires

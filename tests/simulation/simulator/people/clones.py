@@ -41,7 +41,7 @@ def has_clones(seed: int) -> bool:
 class Clones:
     """Plans one copy, a stall of its original, and an agent that errs."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._chance = Random(f"clones of {world.seed}")
 
@@ -104,7 +104,7 @@ def _thaw(services: list[Service]) -> None:
 class Copy:
     """The second machine of a name: a voter and hands that have the first one's disk."""
 
-    def __init__(self, world: "World", original: Place) -> None:
+    def __init__(self, world: World, original: Place) -> None:
         self._world, self._original = world, original
         self.place = Place(original.name, original.rate, host=True)
         self.place.boot, self.place.powered = f"{original.boot}-copy", True
@@ -178,7 +178,7 @@ class Copy:
 class CopiedVoter(Service):
     """Votes as the original would, with what was on its disk when that was copied."""
 
-    def __init__(self, world: "World", place: Place, original: Place) -> None:
+    def __init__(self, world: World, place: Place, original: Place) -> None:
         super().__init__(world, place)
         # If it heard all that the original hears, it would always vote alike.
         self._misses = Random(f"link of {world.seed}").choice(list(world.places))
@@ -220,7 +220,7 @@ class CopiedVoter(Service):
 class CopiedRecovery(Service):
     """Beats under the original's name, and asks for its lease. No order is meant for it."""
 
-    def __init__(self, world: "World", place: Place, original: Place) -> None:
+    def __init__(self, world: World, place: Place, original: Place) -> None:
         super().__init__(world, place)
         self._original = original
         self._holder = HolderState(

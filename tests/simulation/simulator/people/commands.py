@@ -27,7 +27,7 @@ class Commands(CommandKind):
     """The kind as it is, but for the processes."""
 
     def __init__(
-        self, config: CommandResource, recovery: "RecoveryService", programs: "Programs"
+        self, config: CommandResource, recovery: RecoveryService, programs: Programs
     ) -> None:
         idle: Any = SimpleNamespace(
             hold=lambda *_: None, drop=lambda _: False, due_at=lambda: float("inf")
@@ -115,7 +115,7 @@ class Commands(CommandKind):
 class CommandAction:
     """One action in flight. Given up, it does nothing more; what it did stays done."""
 
-    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+    def __init__(self, recovery: RecoveryService, actor: Actor, order: RunAction) -> None:
         self._recovery, self._actor, self._order = recovery, actor, order
         self._task: asyncio.Task[Any] | None = None
         self._ended = False

@@ -20,7 +20,7 @@ TRIES = 20
 class LateKills:
     """Plans one."""
 
-    def __init__(self, world: "World", faults: "Faults") -> None:
+    def __init__(self, world: World, faults: Faults) -> None:
         self._world, self._faults = world, faults
         self._chance = Random(f"late kills of {world.seed}")
 

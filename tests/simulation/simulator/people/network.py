@@ -36,7 +36,7 @@ def has_work(seed: int) -> bool:
 class NetworkWork:
     """One announcement, the outage, and in some seeds its end before its time."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._chance = Random(f"work on the network of {world.seed}")
         self._promised: dict[str, tuple[str, float, float]] = {}

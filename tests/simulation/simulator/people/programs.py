@@ -57,7 +57,7 @@ def _commanded(resource: Resource) -> Resource:
 class Programs:
     """What is true of them in one world."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.chance = Random(f"programs of {world.seed}")
         self.loops: Any = SimpleNamespace(loops=[])

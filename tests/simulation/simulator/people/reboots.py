@@ -35,7 +35,7 @@ def has_reboots(seed: int) -> bool:
 class Reboots:
     """Plans a seed's orderly reboots."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._chance = Random(f"whose reboots of {world.seed}")
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 class VolumeAction:
     """One action in flight. Given up, its answer is nobody's; what it did stays done."""
 
-    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+    def __init__(self, recovery: RecoveryService, actor: Actor, order: RunAction) -> None:
         self._recovery, self._actor, self._order = recovery, actor, order
         self._task: asyncio.Task[Any] | None = None
         self._ended = False
@@ -65,7 +65,7 @@ class VolumeAction:
 
 
 def action(
-    recovery: "RecoveryService", actor: "Actor", order: RunAction
+    recovery: RecoveryService, actor: Actor, order: RunAction
 ) -> Action | VolumeAction | CommandAction:
     """By the kind of the resource."""
     if isinstance(actor.plan.resources[order.resource], VolumeResource):
@@ -77,6 +77,6 @@ def action(
     return Action(recovery, actor, order)
 
 
-def is_volume(actor: "Actor", resource: str) -> bool:
+def is_volume(actor: Actor, resource: str) -> bool:
     """Whether the storage service watches it, not the monitor."""
     return isinstance(actor.plan.resources[resource], VolumeResource)

@@ -22,7 +22,7 @@ Handler = Callable[[VolumeRecord, int], None]
 class Bucket:
     """It shares its leader and its troubles with `ha_ownership`."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._chance = Random(f"bucket of volumes of {world.seed}")
         self.log: list[tuple[VolumeRecord, int]] = []
@@ -82,12 +82,12 @@ class Bucket:
         if store.leader is not None and (store.leader, place) not in self._world.network.cut:
             self._world.engine.after(0.002, done, outcome, revision)
 
-    def watch(self, watched: "Watched") -> None:
+    def watch(self, watched: Watched) -> None:
         """One for each place; a new one replaces that of a process that is gone."""
         self._watches[watched.process.place.name] = watched
         self._show(watched)
 
-    def _show(self, watch: "Watched") -> None:
+    def _show(self, watch: Watched) -> None:
         store, place = self._world.store, watch.process.place.name
         if not store.serves(place) or self._world.engine.now < store.lags_until:
             return
@@ -99,7 +99,7 @@ class Bucket:
 class Watched:
     """One service's watch."""
 
-    def __init__(self, process: "Service", loop: "VirtualLoop", handler: Handler) -> None:
+    def __init__(self, process: Service, loop: VirtualLoop, handler: Handler) -> None:
         self.process, self.loop, self.handler = process, loop, handler
         self.seen = 0
 
@@ -107,7 +107,7 @@ class Watched:
 class BucketAt:
     """A `VolumeStore` of one service."""
 
-    def __init__(self, bucket: Bucket, process: "Service", loop: "VirtualLoop") -> None:
+    def __init__(self, bucket: Bucket, process: Service, loop: VirtualLoop) -> None:
         self._bucket, self._process, self._loop = bucket, process, loop
         self._owing: dict[str, VolumeRecord] = {}
 

@@ -22,7 +22,7 @@ and a member that lost what it had there is not found out by a comparison."""
 class Client:
     """Each write has a number; it is durable when it is acknowledged (FUA)."""
 
-    def __init__(self, world: "World", volumes: "Volumes", volume: str) -> None:
+    def __init__(self, world: World, volumes: Volumes, volume: str) -> None:
         self._world, self._volumes, self.volume = world, volumes, volume
         self._chance = Random(f"clients of {volume} {world.seed}")
         self._number = 0
@@ -51,7 +51,7 @@ class Client:
             if path is not None and path.served is not None and not path.frozen:
                 self._write(path, where)
 
-    def _write(self, path: "DataPath", where: int) -> None:
+    def _write(self, path: DataPath, where: int) -> None:
         open_ = self._open.get(where)
         if open_ is not None and open_[0].primary is open_[1]:
             return
@@ -70,7 +70,7 @@ class Client:
         content = number.to_bytes(8, "big") + bytes(SECTOR - 8)
         path.loop.enter(primary.write, where * STEP, content, True, done)
 
-    def _acknowledged(self, path: "DataPath", where: int, number: int) -> None:
+    def _acknowledged(self, path: DataPath, where: int, number: int) -> None:
         self._volumes.invariants.on_acknowledged(path)
         self._world.seen["write acknowledged"] += 1
         self.acknowledged[where] = max(self.acknowledged[where], number)

@@ -26,7 +26,7 @@ INSTANCE = "instance"
 class Clock:
     """The time of the crash tester's disks: what is due reaches the process that uses them."""
 
-    def __init__(self, engine: "Engine", seed: str) -> None:
+    def __init__(self, engine: Engine, seed: str) -> None:
         self._engine, self.random = engine, Random(seed)
         self.loop: VirtualLoop | None = None
         self.power: Power
@@ -48,7 +48,7 @@ class Clock:
 class Copy:
     """One member: its data, and the files beside it."""
 
-    def __init__(self, engine: "Engine", host: str, volume: str, seed: int) -> None:
+    def __init__(self, engine: Engine, host: str, volume: str, seed: int) -> None:
         self.host, self.volume = host, volume
         self.clock = Clock(engine, f"disk of {host} {volume} {seed}")
         self.power = self.clock.power = Power(self.clock)  # type: ignore[arg-type]
@@ -67,7 +67,7 @@ class Copy:
         if load(self.store, self.host) is None:
             create(self.store, self.data, uuid=uuid, member=self.host, size=SIZE, geometry=GEOMETRY)
 
-    def opened_by(self, loop: "VirtualLoop") -> None:
+    def opened_by(self, loop: VirtualLoop) -> None:
         """A new process; the one before is dead."""
         self.power.life += 1
         self.clock.loop = loop

@@ -19,7 +19,7 @@ Kinds = dict[str, tuple[int, Callable[[], None]]]
 class VolumeFaults:
     """Of a world with volumes; part of its `Faults`."""
 
-    def __init__(self, world: "World", faults: "Faults") -> None:
+    def __init__(self, world: World, faults: Faults) -> None:
         self._world, self._faults, self._volumes = world, faults, world.volumes
         self._chance = Random(f"faults of volumes of {world.seed}")
         self.accepts = self._chance.random() < 0.5
@@ -53,7 +53,7 @@ class VolumeFaults:
         name = record.primary if record is not None else None
         return self._world.places[name or self._chance.choice(self._hosts(volume))]
 
-    def _paths(self) -> list["DataPath"]:
+    def _paths(self) -> list[DataPath]:
         found = (
             self._volumes.path(host, volume)
             for volume in self._volumes.configs

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 class VolumeInvariants:
     """Raises Violation."""
 
-    def __init__(self, world: "World", volumes: "Volumes") -> None:
+    def __init__(self, world: World, volumes: Volumes) -> None:
         self._world, self._volumes = world, volumes
         self._acknowledging: dict[str, tuple[int, str]] = {}
         """Per volume: the highest epoch at which a write was acknowledged, and where."""
@@ -46,7 +46,7 @@ class VolumeInvariants:
             if new.primary not in old.in_sync and not new.loss:
                 raise Violation("I5", f"{new.primary} is promoted, in sync is {old.in_sync}")
 
-    def on_served(self, path: "DataPath") -> None:
+    def on_served(self, path: DataPath) -> None:
         """I5: whoever serves a volume has every acknowledged write, or somebody accepted less."""
         node, host, volume = path.node, path.place.name, path.volume
         assert node is not None
@@ -69,7 +69,7 @@ class VolumeInvariants:
             text = f"{host} serves {volume} at epoch {epoch} without acknowledged writes"
             raise Violation("I5", f"{text} at {lacks}")
 
-    def on_acknowledged(self, path: "DataPath") -> None:
+    def on_acknowledged(self, path: DataPath) -> None:
         """I1 and I3 of volumes: one primary acknowledges, at rising epochs, under a lease."""
         assert path.node is not None
         epoch, host = path.node.disk.superblock.epoch, path.place.name
@@ -82,12 +82,12 @@ class VolumeInvariants:
         if not self._world.invariants._supported(node_lease(host), place, ttl):
             raise Violation("I3", f"{host} acknowledges a write without a lease")
 
-    def old_frame(self, path: "DataPath", epoch: int, accepted: int) -> None:
+    def old_frame(self, path: DataPath, epoch: int, accepted: int) -> None:
         """A replica has taken a frame that it must refuse."""
         text = f"{path.place.name} takes a frame of epoch {epoch} after {accepted}"
         raise Violation("I2", f"{text} of {path.volume}")
 
-    def on_epoch(self, path: "DataPath") -> None:
+    def on_epoch(self, path: DataPath) -> None:
         """A copy never forgets an epoch that it accepted."""
         assert path.node is not None
         epoch = path.node.disk.superblock.epoch
@@ -96,9 +96,7 @@ class VolumeInvariants:
             raise Violation("I2", f"{text}, and was at {path.copy.highest}")
         path.copy.highest = epoch
 
-    def on_answered(
-        self, service: "StorageService", order: VolumeOrder, said: Acknowledged
-    ) -> None:
+    def on_answered(self, service: StorageService, order: VolumeOrder, said: Acknowledged) -> None:
         """I4: what is said to be released leads nowhere here; what is active, leads."""
         path = self._volumes.path(order.node, order.volume)
         leads = path is not None and path.primary is not None

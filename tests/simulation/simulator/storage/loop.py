@@ -36,7 +36,7 @@ MAX_TURNS = 20_000
 class VirtualLoop(_Loop):
     """What asyncio needs of a loop, and connections over `wires`."""
 
-    def __init__(self, process: Service, wires: "Wires") -> None:
+    def __init__(self, process: Service, wires: Wires) -> None:
         self.process, self.wires = process, wires
         self._me: Any = self
         self._ready: deque[asyncio.Handle] = deque()
@@ -147,13 +147,13 @@ class VirtualLoop(_Loop):
     def _timer_handle_cancelled(self, handle: asyncio.TimerHandle) -> None:
         """It is passed over at its time."""
 
-    def create_future(self) -> "asyncio.Future[Any]":
+    def create_future(self) -> asyncio.Future[Any]:
         """Of this loop."""
         return asyncio.Future(loop=self._me)
 
     def create_task(
         self, coro: Coroutine[Any, Any, Any], *, name: str | None = None, **_: Any
-    ) -> "asyncio.Task[Any]":
+    ) -> asyncio.Task[Any]:
         """Kept to the end: a process that is killed runs no `finally`."""
         task: asyncio.Task[Any] = asyncio.Task(coro, loop=self._me, name=name)
         task.add_done_callback(self._ended)
@@ -162,25 +162,25 @@ class VirtualLoop(_Loop):
             self._tasks = [one for one in self._tasks if not one.done()]
         return task
 
-    def work(self, coro: Coroutine[Any, Any, Any], name: str) -> "asyncio.Task[Any]":
+    def work(self, coro: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
         """A task that nobody awaits: what it raises is a defect."""
         task = self.create_task(coro, name=name)
         task.add_done_callback(self._over)
         return task
 
-    def _ended(self, task: "asyncio.Task[Any]") -> None:
+    def _ended(self, task: asyncio.Task[Any]) -> None:
         """Whoever awaits it, or nobody: what must hold does, and defects come to light."""
         error = None if task.cancelled() else task.exception()
         if isinstance(error, DEFECTS):
             self._broken = error
 
-    def _over(self, task: "asyncio.Task[Any]") -> None:
+    def _over(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and task.exception() is not None:
             self._broken = task.exception()
 
     def run_in_executor(
         self, _executor: None, work: Callable[..., Any], *args: Any
-    ) -> "asyncio.Future[Any]":
+    ) -> asyncio.Future[Any]:
         """A thread: it takes its time, and dies with the process."""
         ended = self.create_future()
 

@@ -36,7 +36,7 @@ class NbdListener:
 
     port = clients = 0
 
-    def __init__(self, path: "DataPath") -> None:
+    def __init__(self, path: DataPath) -> None:
         self._path = path
         self.volume: Volume | None = None
 
@@ -69,9 +69,9 @@ class NbdListener:
 class Followed(Node):
     """A node whose frames are watched."""
 
-    path: "DataPath"
+    path: DataPath
 
-    def from_primary(self, link: "LinkConnection", frame: Frame, payload: memoryview) -> None:
+    def from_primary(self, link: LinkConnection, frame: Frame, payload: memoryview) -> None:
         """V2: what an older primary says is refused."""
         before = self.disk.superblock.epoch
         super().from_primary(link, frame, payload)
@@ -84,7 +84,7 @@ class DataPath(Service):
 
     title = "data path"
 
-    def __init__(self, world: "World", place: Place, volume: str, uuid: str, pid_of: Any) -> None:
+    def __init__(self, world: World, place: Place, volume: str, uuid: str, pid_of: Any) -> None:
         super().__init__(world, place)
         self.volume, self._uuid, self._pid_of = volume, uuid, pid_of
         self.slot = slot(volume)

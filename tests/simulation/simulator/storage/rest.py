@@ -13,7 +13,7 @@ FRESH = 4.0
 """Seconds within which a client's write is acknowledged."""
 
 
-def unserved(world: "World", group: str, owner: str) -> str:
+def unserved(world: World, group: str, owner: str) -> str:
     """What is missing of the volumes of a group that is active on `owner`; empty: nothing."""
     for volume in world.volumes.of(group):
         record, path = world.volumes.bucket.record(volume), world.volumes.path(owner, volume)
@@ -30,7 +30,7 @@ def unserved(world: "World", group: str, owner: str) -> str:
     return ""
 
 
-def behind(world: "World", group: str) -> str:
+def behind(world: World, group: str) -> str:
     """Of a group that is not active: a copy that its primary could have resynced; empty: none."""
     for volume in world.volumes.of(group):
         record = world.volumes.bucket.record(volume)
@@ -47,7 +47,7 @@ def behind(world: "World", group: str) -> str:
     return ""
 
 
-def untrue(world: "World", group: str, reason: str) -> str:
+def untrue(world: World, group: str, reason: str) -> str:
     """What is not true of a refusal that blames copies; empty: it is true, or blames none."""
     for host in complete(world, group):
         if any(f"{host}: {what}" in reason for what in BLAMED):
@@ -55,7 +55,7 @@ def untrue(world: "World", group: str, reason: str) -> str:
     return ""
 
 
-def complete(world: "World", group: str) -> list[str]:
+def complete(world: World, group: str) -> list[str]:
     """The hosts that could serve every volume of the group without a loss."""
     records = [world.volumes.bucket.record(volume) for volume in world.volumes.of(group)]
     return [
@@ -67,11 +67,11 @@ def complete(world: "World", group: str) -> list[str]:
     ]
 
 
-def _sound(world: "World", record: VolumeRecord, host: str) -> bool:
+def _sound(world: World, record: VolumeRecord, host: str) -> bool:
     return _runs(world, record, host) and not is_stale(world, record, host)
 
 
-def _runs(world: "World", record: VolumeRecord, host: str) -> bool:
+def _runs(world: World, record: VolumeRecord, host: str) -> bool:
     known, copy = record.members.get(host), world.volumes.copies[host, record.volume]
     return (
         world.places[host].powered

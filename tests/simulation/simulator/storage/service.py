@@ -36,7 +36,7 @@ EVERY = 2.0
 class Kept(EpochStore):
     """`volumes.json` on the host's disk."""
 
-    def __init__(self, service: "StorageService") -> None:
+    def __init__(self, service: StorageService) -> None:
         self._service = service
         raw = service.world.volumes.memories.get(service.place.name)
         self.volumes = msgspec.json.decode(raw, type=dict[str, StoredEpoch]) if raw else {}
@@ -76,7 +76,7 @@ class StorageService(Service):
 
     slot, title = "storage", "storage_replication"
 
-    def __init__(self, world: "World", place: Place) -> None:
+    def __init__(self, world: World, place: Place) -> None:
         super().__init__(world, place)
         self.loop = VirtualLoop(self, world.volumes.wires)
         self._changed = asyncio.Event()

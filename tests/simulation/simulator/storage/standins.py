@@ -21,12 +21,12 @@ LOGS = ("storage", "volume", "links", "control", "notifier")
 POLL_INTERVAL = 0.1
 
 
-def _loop() -> "VirtualLoop":
+def _loop() -> VirtualLoop:
     loop: Any = asyncio.get_running_loop()
     return loop  # type: ignore[no-any-return]
 
 
-def _process() -> "Service":
+def _process() -> Service:
     return _loop().process
 
 
@@ -78,7 +78,7 @@ class Sound:
         """Nothing is open."""
 
 
-def _path(pid: int) -> "DataPath":
+def _path(pid: int) -> DataPath:
     wires = _loop().wires
     path: Any = wires.loops[pid - 1].process
     return path  # type: ignore[no-any-return]

@@ -31,7 +31,7 @@ STATE = Path("/sim")
 class Volumes:
     """`names` is empty in most worlds; then nothing here does anything."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.configs: dict[str, ReplicatedVolume] = replicated(world.file)
         if not self.configs:
@@ -116,7 +116,7 @@ class Volumes:
         self._world.engine.after(0.02, path.run, path.start, ())
         return path
 
-    def renewed(self, recovery: "RecoveryService") -> None:
+    def renewed(self, recovery: RecoveryService) -> None:
         """Recovery tells the end of its lease."""
         if not self.configs:
             return

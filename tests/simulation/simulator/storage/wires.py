@@ -45,7 +45,7 @@ class Socket:
 class Listening:
     """An `asyncio.Server`, as far as it is used."""
 
-    def __init__(self, wires: "Wires", address: Address) -> None:
+    def __init__(self, wires: Wires, address: Address) -> None:
         self._wires, self._address = wires, address
         self.sockets = [Socket(0, address if isinstance(address, int) else 0)]
 
@@ -57,7 +57,7 @@ class Listening:
 class Wire(asyncio.Transport):
     """One end."""
 
-    def __init__(self, wires: "Wires", loop: "VirtualLoop", protocol: asyncio.BaseProtocol) -> None:
+    def __init__(self, wires: Wires, loop: VirtualLoop, protocol: asyncio.BaseProtocol) -> None:
         super().__init__()
         self._wires, self.loop, self.protocol = wires, loop, protocol
         self.other: Wire
@@ -188,7 +188,7 @@ class Wire(asyncio.Transport):
 class Wires:
     """All of them, and who listens where."""
 
-    def __init__(self, engine: "Engine", network: "Network", seed: int) -> None:
+    def __init__(self, engine: Engine, network: Network, seed: int) -> None:
         self.engine, self.network = engine, network
         self.chance = Random(f"wires of {seed}")
         self.servers: dict[Address, tuple[VirtualLoop, Made]] = {}
@@ -199,7 +199,7 @@ class Wires:
         """Whatever is lost is noticed from now on."""
         self.engine.after(SWEEP_EVERY, self._sweep)
 
-    def pid(self, loop: "VirtualLoop") -> int:
+    def pid(self, loop: VirtualLoop) -> int:
         """Of the process that the loop is of."""
         return self.loops.index(loop) + 1
 
@@ -212,13 +212,13 @@ class Wires:
             usual += 0.2 + self.chance.random()
         return usual
 
-    def listen(self, loop: "VirtualLoop", made: Made, address: Address) -> Listening:
+    def listen(self, loop: VirtualLoop, made: Made, address: Address) -> Listening:
         """The latest who listens somewhere is the one."""
         self.servers[address] = loop, made
         return Listening(self, address)
 
     async def connect(
-        self, loop: "VirtualLoop", made: Made, address: Address
+        self, loop: VirtualLoop, made: Made, address: Address
     ) -> tuple[asyncio.Transport, asyncio.BaseProtocol]:
         """Raises OSError if nobody listens; waits for ever for a place that is not reached."""
         ready: asyncio.Future[tuple[asyncio.Transport, asyncio.BaseProtocol]]
@@ -227,7 +227,7 @@ class Wires:
         return await ready
 
     def _arrive(
-        self, loop: "VirtualLoop", made: Made, address: Address, ready: "asyncio.Future[Any]"
+        self, loop: VirtualLoop, made: Made, address: Address, ready: asyncio.Future[Any]
     ) -> None:
         found = self.servers.get(address)
         if found is not None:
@@ -261,6 +261,6 @@ class Wires:
         self.begin()
 
 
-def _refuse(ready: "asyncio.Future[Any]") -> None:
+def _refuse(ready: asyncio.Future[Any]) -> None:
     if not ready.done():
         ready.set_exception(ConnectionRefusedError("nobody listens there"))

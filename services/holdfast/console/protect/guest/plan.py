@@ -96,7 +96,7 @@ class Plan:
                 )
         return found
 
-    def with_keys(self, **keys: Any) -> "Plan":
+    def with_keys(self, **keys: Any) -> Plan:
         """With other keys in the resource of the guest."""
         found = replace(self.draft.found, service=structs.replace(self.section, **keys))
         return replace(self, draft=replace(self.draft, found=found))

@@ -51,7 +51,7 @@ class GuestMove:
                 await self._save_state()
                 await self._define()
             await takeover.spread(self._draft.steps)
-        except (HoldfastError, asyncio.CancelledError):
+        except HoldfastError, asyncio.CancelledError:
             takeover.console.print(f"{takeover.group} cannot move yet; to finish, {AGAIN}")
             raise
 

@@ -96,12 +96,12 @@ class Threshold(msgspec.Struct, frozen=True, kw_only=True):
     unit: str = ""
 
     @classmethod
-    def above(cls, level: float, unit: str = "") -> "Threshold":
+    def above(cls, level: float, unit: str = "") -> Threshold:
         """Too much is bad: enter at the level, leave at three quarters of it."""
         return cls(enter=level, leave=level * 0.75, unit=unit)
 
     @classmethod
-    def below(cls, level: float, unit: str = "") -> "Threshold":
+    def below(cls, level: float, unit: str = "") -> Threshold:
         """Too little is bad: enter at the level, leave at one and a half of it."""
         return cls(enter=level, leave=level * 1.5, unit=unit)
 

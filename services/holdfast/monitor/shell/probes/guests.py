@@ -139,7 +139,7 @@ class GuestProbe:
             self._watching = False
             self._held.clear()
 
-    def hold(self, check: "GuestCheck", seen: Observation) -> bool:
+    def hold(self, check: GuestCheck, seen: Observation) -> bool:
         """Take a failure, unless no look will come. A check that passes makes its failures void."""
         if seen.state is Health.FAILED and self._watching:
             self._held.append((clock.monotonic(), check, seen))
@@ -151,7 +151,7 @@ class GuestProbe:
                 self.watcher.wake.set()  # nothing may be done to a guest that works again
         return False
 
-    def drop(self, check: "GuestCheck") -> None:
+    def drop(self, check: GuestCheck) -> None:
         """Forget the failures of a check that are held back."""
         self._held = deque((one for one in self._held if one[1] is not check), MAX_HELD)
 

@@ -44,7 +44,7 @@ class ProcessProbe:
     def _is_another(self, pidfd: int) -> bool:
         try:
             return f"{self._pid}:{proctable.start_ticks(self._pid)}" != self.subject.instance
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             if _has_ended(pidfd):
                 return False
             raise ProbeUnavailable(

@@ -129,7 +129,7 @@ class Space:
     async def _ask(self, point: str, call: SharedCall[os.statvfs_result]) -> Finding | None:
         try:
             sample = disk.sample(await call(ANSWER_WITHIN), place=point)
-        except (FileNotFoundError, PermissionError):
+        except FileNotFoundError, PermissionError:
             return None
         except OSError as error:
             why = error.strerror or f"no answer within {ANSWER_WITHIN:g} s"

@@ -130,7 +130,7 @@ async def _seems_disconnected(config: FilesystemResource) -> bool:
     try:
         async with asyncio.timeout(ANSWERS_WITHIN):
             return bool(config.volume and await asyncio.to_thread(_disconnected, config))
-    except (OSError, Problem):  # also the time-out
+    except OSError, Problem:  # also the time-out
         return False
 
 

@@ -36,7 +36,7 @@ class Sweeper:
         state: Callable[[], GroupState],
         executor: Executor,
         tell: Callable[[StrayStopped], None],
-        users: Callable[[], Sequence["Sweeper"]],
+        users: Callable[[], Sequence[Sweeper]],
     ) -> None:
         self._plan, self._state, self._executor = plan, state, executor
         self._tell, self._users = tell, users

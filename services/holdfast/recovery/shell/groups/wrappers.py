@@ -133,7 +133,7 @@ class ConfirmedKind:
             deadline = began + min(action.timeout, stopped.within)
             found, killed = await _end_processes(footprint, deadline)
             await _confirm_released(footprint)
-        except (ActionFailed, OSError):
+        except ActionFailed, OSError:
             self._tracker.follow(known, WHILE_RUNNING, pause=WHILE_RUNNING)
             raise
         if found:

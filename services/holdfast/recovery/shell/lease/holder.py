@@ -46,7 +46,7 @@ class Tenure(msgspec.Struct, frozen=True):
     held: bool = False
     since: float = 0.0
 
-    def restored(self, since: float, valid_until: float, now: float) -> "Tenure":
+    def restored(self, since: float, valid_until: float, now: float) -> Tenure:
         """What an earlier run of this service held goes on if it lasts."""
         new, change = self.advance(valid_until, now)
         return replace(new, since=since) if change == "acquired" else new
@@ -58,7 +58,7 @@ class Tenure(msgspec.Struct, frozen=True):
 
     def advance(
         self, valid_until: float, now: float
-    ) -> tuple["Tenure", Literal["acquired", "lost"] | None]:
+    ) -> tuple[Tenure, Literal["acquired", "lost"] | None]:
         """What votes and the passing of time make of it. Call at `act_until` at the latest."""
         ends = valid_until - self.stop_before
         # After a stall, votes can be read when the dead man's switch has already killed.

@@ -43,7 +43,7 @@ class Unstoppable(WatchdogError):
     """It counts and cannot be disarmed: the node is reset unless it is petted from now on."""
 
 
-def device(path: str) -> "KernelWatchdog | SocketWatchdog":
+def device(path: str) -> KernelWatchdog | SocketWatchdog:
     """The device at a path. What is wrong with it shows when it is armed."""
     try:
         simulated = stat.S_ISSOCK(os.stat(path).st_mode)
@@ -210,7 +210,7 @@ class SocketWatchdog:
         try:
             self._socket.connect(self._path)
             self._send(f"T{timeout}".encode(), SWITCH_WITHIN)
-        except (OSError, WatchdogError):
+        except OSError, WatchdogError:
             self._socket.close()
             self._socket = None
             raise self._failed("is not there, or not free") from None

@@ -47,5 +47,5 @@ def _filled(folder: str) -> bool:
 def _name(look_up: Callable[[int], pwd.struct_passwd | grp.struct_group], number: int) -> str:
     try:
         return str(look_up(number)[0])
-    except (KeyError, OverflowError):
+    except KeyError, OverflowError:
         return ""

@@ -27,6 +27,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness.outdated import watch_certificates
 from holdfast.structs import replace
 from holdfast.wire.pulses import Instance
+lazy from holdfast.kinds.systemd.manager import manager
 
 RESTART_WITHIN = 2.0
 """Seconds for which a unit may be down in a restart that somebody has ordered."""
@@ -134,8 +135,6 @@ async def _repeat(check: checks.ActiveCheck, setting: checks.Setting, note: Note
 async def _watch_unit(name: str, note: Note) -> None:
     # Recovery also runs without the extra `host`, and a first import can take seconds.
     await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.manager")
-    from holdfast.kinds.systemd.manager import manager
-
     async with manager(watch=name) as systemd:
         down_since: float | None = None
         while True:

@@ -17,6 +17,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.strays import mount_points
 from holdfast.recovery.shell.readiness import reader, reading
 from holdfast.wire.surveys import MOST_JOBS, JobSearch
+lazy from holdfast.kinds.systemd import jobs, scripts
 
 LONGEST = 480
 """Characters: the pulse of 64 groups must fit one message."""
@@ -56,8 +57,6 @@ class Jobs:
                         self._changed()
 
     async def _search(self) -> str:
-        from holdfast.kinds.systemd import jobs
-
         sections = [self._plan.resources[name] for name in self._plan.startable]
         service = jobs.service_of(sections, self._folders)
         if not (found := await jobs.stranded(service, reader.own_paths(self._plan))):
@@ -77,8 +76,6 @@ class Jobs:
 async def survey(search: JobSearch) -> list[str]:
     """Return a sentence for each job that a proposed group would strand. Raises ActionFailed."""
     await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.jobs")
-    from holdfast.kinds.systemd import jobs, scripts
-
     service = scripts.Service(
         units=search.units, folders=search.folders, containers=search.containers
     )

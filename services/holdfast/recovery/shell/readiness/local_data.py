@@ -32,7 +32,7 @@ async def left_behind(
                 data = [one for one in data if not is_below(one.inside, own)]
                 if data and (local := await asyncio.to_thread(on_this_node, data, [*moving, *own])):
                     found[name] = listed(local)
-    except (TimeoutError, ActionFailed, OSError):
+    except TimeoutError, ActionFailed, OSError:
         return None
     return found
 

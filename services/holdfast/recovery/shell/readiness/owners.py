@@ -215,7 +215,7 @@ class FileOwners:
         if known is None or known.basis != (found, accounts) or now > known.until:
             try:
                 meanings = await asyncio.to_thread(lambda: list(self._meanings(found)))
-            except (Problem, ValueError):  # `ability` reports an account that a key names in vain
+            except Problem, ValueError:  # `ability` reports an account that a key names in vain
                 return None
             known = _LookedUp((found, accounts), now + LOOK_UP_EVERY, meanings)
             self._looked_up[page] = known

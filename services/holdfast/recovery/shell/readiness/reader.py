@@ -1,7 +1,6 @@
 """Runs the program `reading` for recovery."""
 
 import sys
-from typing import TypeVar
 
 import msgspec
 
@@ -13,7 +12,6 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reading
 
 WITHIN = 60.0
-_T = TypeVar("_T")
 
 
 def own_paths(plan: GroupPlan) -> list[str]:
@@ -21,7 +19,7 @@ def own_paths(plan: GroupPlan) -> list[str]:
     return [path for name in plan.startable for path in may_stay(plan.resources[name])]
 
 
-async def run(task: reading.Task, result: type[_T], within: float = WITHIN) -> _T:
+async def run[T](task: reading.Task, result: type[T], within: float = WITHIN) -> T:
     """The program's result. Raises ActionFailed."""
     environment = clean_environment() | {reading.TASK: msgspec.json.encode(task).decode()}
     if image.host_root():

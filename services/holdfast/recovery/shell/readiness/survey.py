@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from holdfast import checks
 from holdfast.checks.endpoints import answering
@@ -29,10 +29,10 @@ from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.structs import replace
 from holdfast.wire.surveys import Proposal, Surveyed
+lazy from holdfast.kinds.address.kind import in_use
 
 WITHIN = 40.0
 """Seconds; the decider waits a little longer."""
-_T = TypeVar("_T")
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -109,7 +109,7 @@ class Surveyor:
             guest=fit,
         )
 
-    async def _read(self, reading: Callable[[], _T]) -> _T:
+    async def _read[T](self, reading: Callable[[], T]) -> T:
         """One thread at most: storage that hangs must not use up those that the journal needs."""
         while self._reading is not None and not self._reading.done():
             await asyncio.wait({self._reading})
@@ -135,6 +135,4 @@ async def _local_data(proposal: Proposal) -> str:
 
 async def _in_use(config: AddressResource) -> str:
     # Recovery also runs without the extra `host`.
-    from holdfast.kinds.address.kind import in_use
-
     return await in_use(config)

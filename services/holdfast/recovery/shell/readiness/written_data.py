@@ -31,6 +31,8 @@ from holdfast.recovery.shell.readiness.local_data import listed
 from holdfast.recovery.shell.readiness.older_data import OlderData
 from holdfast.recovery.shell.readiness.reading import FindData, Service
 from holdfast.wire.comparisons import MOST_READ
+lazy from holdfast.kinds.systemd import family
+lazy from holdfast.kinds.systemd.manager import booted, manager
 
 REVIEW_EVERY = 20.0
 FIRST_SEARCH, SEARCH_EVERY, AFTER_LOST_EVENTS = 60.0, 3600.0, 600.0
@@ -192,9 +194,6 @@ class WrittenData:
 
     async def _follow(self, phase: str, *, steady: bool) -> None:
         # Recovery also runs without the extra `host`.
-        from holdfast.kinds.systemd import family
-        from holdfast.kinds.systemd.manager import booted
-
         watches, skip = _OBSERVER.watches, self._skipped()
         for name, unit in self._units.items() if booted() else ():
             key = self._plan.group, name
@@ -269,9 +268,6 @@ class WrittenData:
         return found
 
     async def _search(self) -> dict[str, Iterable[str]]:
-        from holdfast.kinds.systemd import family
-        from holdfast.kinds.systemd.manager import manager
-
         services = {}
         async with manager() as systemd:
             for name, watch in self._judged().items():

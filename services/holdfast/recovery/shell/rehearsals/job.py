@@ -5,7 +5,6 @@ import contextlib
 import importlib
 import logging
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
@@ -31,9 +30,8 @@ from holdfast.wire.views import (
     ViewsReply,
     ViewsRequest,
 )
-
-if TYPE_CHECKING:
-    from holdfast.recovery.rehearsal.run import Run
+lazy from holdfast.recovery.rehearsal import needs
+lazy from holdfast.recovery.rehearsal.run import Run
 
 GIVE_WAY_WITHIN = 0.7
 """Seconds after an interruption for which orders wait for the rehearsal's processes to end."""
@@ -109,14 +107,12 @@ class Job:
                     await self._loaded.wait()
                     await (await self.sandbox()).ended(left)
 
-    async def sandbox(self) -> "Run":
+    async def sandbox(self) -> Run:
         """The sandbox of this id. Few nodes ever need its code, so a thread imports it now."""
         if self._run is None:
             for module in ("needs", "run"):
                 name = f"holdfast.recovery.rehearsal.{module}"
                 await asyncio.to_thread(importlib.import_module, name)
-            from holdfast.recovery.rehearsal.run import Run
-
             self._run = Run(self.pending.id, self._rt.state)
             self._loaded.set()
             if self._interruption:
@@ -154,8 +150,6 @@ class Job:
         try:
             async with asyncio.timeout(PREPARE_WITHIN) as deadline:
                 run = await self.sandbox()
-                from holdfast.recovery.rehearsal import needs
-
                 if refused := await needs.refusal(cluster, group, rt.place):
                     return refused
                 limit = PREPARE_WITHIN + needs.time_limit(cluster, group, rt.place)

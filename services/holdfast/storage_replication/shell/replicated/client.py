@@ -47,7 +47,7 @@ class Client:
         """Of the data path."""
 
     @classmethod
-    async def connect(cls, path: Path, receive: Receive) -> "Client":
+    async def connect(cls, path: Path, receive: Receive) -> Client:
         """Raises OSError (nobody is there), TimeoutError."""
         async with asyncio.timeout(CONNECT_TIMEOUT):
             with unix_path.address(path) as short:
@@ -59,7 +59,7 @@ class Client:
         try:
             while line := await self._reader.readline():
                 self._take(control.from_data_path(line))
-        except (OSError, ValueError, BadControl):
+        except OSError, ValueError, BadControl:
             return
         finally:
             self.close()

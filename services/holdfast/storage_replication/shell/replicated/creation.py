@@ -98,7 +98,7 @@ class BlankScan:
         before = self._seen
         try:
             await self._worker.run(lambda: found.append(_scan(self._path, before)), SCAN_WITHIN)
-        except (TimeoutError, StillHanging):
+        except TimeoutError, StillHanging:
             return f"{self._path} does not answer"
         seen = found[0]
         if isinstance(seen, str):

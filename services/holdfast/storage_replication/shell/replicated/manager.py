@@ -4,7 +4,7 @@ import asyncio
 import os
 from collections.abc import Callable, Collection, Coroutine, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
@@ -39,14 +39,12 @@ from holdfast.timing import Clocks
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, RecoveryPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
+lazy from holdfast.telemetry.otlp import Telemetry
 
 WRITER_TELLS_WITHIN = 3.0
 """Seconds that the writer of a record has to publish its events, before other nodes do."""
 Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
 
-
-if TYPE_CHECKING:
-    from holdfast.telemetry.otlp import Telemetry
 
 Values = Iterable[tuple[float, dict[str, str]]]
 
@@ -76,7 +74,7 @@ GAUGES = (
 """docs/metrics.md says what they mean."""
 
 
-def register_gauges(telemetry: "Telemetry", agents: Collection[Agent]) -> None:
+def register_gauges(telemetry: Telemetry, agents: Collection[Agent]) -> None:
     """Report them from now on."""
     for gauge in GAUGES:
         telemetry.gauges(gauge.name, gauge.unit, partial(_read_gauge, gauge, agents))

@@ -39,7 +39,7 @@ def load_copy(folder: Path) -> LocalCopy | None:
     try:
         text = (folder / COPY_FILE).read_bytes()
         return msgspec.json.decode(text, type=LocalCopy, dec_hook=lambda _, path: Path(path))
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
 
 

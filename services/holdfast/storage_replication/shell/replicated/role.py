@@ -55,7 +55,7 @@ async def _reachable(copy: LocalCopy, name: str, silent: str) -> bool:
     try:
         async with asyncio.timeout(SILENT_WITHIN if name == silent else CONNECT_WITHIN):
             _, writer = await asyncio.open_connection(*copy.hosts[name])
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     writer.close()
     return True

@@ -369,7 +369,7 @@ class Supervisor:
             return
         try:
             client = await Client.connect(self._copy.control_socket, self._on_message)
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return
         client.close()
         if not await kill(client.pid):

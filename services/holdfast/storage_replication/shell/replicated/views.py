@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Iterable, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -25,7 +25,6 @@ CONFIRM_WITHIN = 4.0
 OPEN_WITHIN = 11.0
 """With the closing after a failure, that is less than `REPLY_WITHIN`."""
 ANOTHER_NODE = "use another node, or wait until `holdfast volume status` shows the copy in sync"
-T = TypeVar("T")
 
 
 class NoView(HoldfastError):
@@ -174,7 +173,7 @@ def _described(agent: Agent, done: ViewDone) -> list[View]:
     return [View(volume=agent.volume, export=agent.volume, uuid=agent.record.uuid, **fields)]
 
 
-async def _all(steps: Iterable[Awaitable[T]]) -> list[T]:
+async def _all[T](steps: Iterable[Awaitable[T]]) -> list[T]:
     """All at once. Raises the first error when all have ended, so that none comes after a close."""
     results = []
     for result in await asyncio.gather(*steps, return_exceptions=True):

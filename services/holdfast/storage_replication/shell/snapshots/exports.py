@@ -48,7 +48,7 @@ class Exports:
             try:
                 async with asyncio.timeout(ASKED_WITHIN):
                     request = msgspec.json.decode(await reader.readline(), type=BeginExport)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return
             cut = uuid7()
             begun = await self._begin(request, cut)
@@ -57,7 +57,7 @@ class Exports:
                 return
             try:
                 ended = msgspec.json.decode(await reader.readline(), type=ExportEnded)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 ended = ExportEnded(problem="the command was interrupted or killed")
             group, broken = begun.manifest.group, await self._cuts.close(cut)
             if ended.problem:

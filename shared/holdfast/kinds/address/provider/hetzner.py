@@ -85,6 +85,6 @@ class FloatingAddress:
         try:
             refusal = json.loads(answer.body)["error"]
             code, text = refusal["code"], refusal["message"]
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             code, text = "", "no reason is given"
         raise Refused(f"{method} {path} is answered with {answer.status}: {text}", code)

@@ -156,7 +156,7 @@ def _shown(path: Path) -> bool:
 def _runs(attachment: Attachment) -> bool:
     try:
         return proctable.start_ticks(attachment.pid) == attachment.ticks
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
 
 

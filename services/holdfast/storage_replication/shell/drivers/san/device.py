@@ -13,7 +13,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.in_use import users
@@ -38,16 +38,13 @@ class Testable(Protocol):
         ...
 
 
-T = TypeVar("T", bound=Testable)
-
-
 class PathTester:
     """Remembers who still hangs, and does not ask there again meanwhile."""
 
     def __init__(self) -> None:
         self._asked: dict[str, threading.Thread] = {}
 
-    def of(self, paths: Sequence[T], within: float) -> list[T]:
+    def of[T: Testable](self, paths: Sequence[T], within: float) -> list[T]:
         """Those that answer in so many seconds."""
         good: set[str] = set()
 
@@ -86,7 +83,7 @@ class Disk:
         except OSError:
             return size, ""
 
-    def paths(self) -> "Sequence[DiskPath]":
+    def paths(self) -> Sequence[DiskPath]:
         """As `driver.Reached`."""
         with _opened(self._name) as fd:
             found = [one.name for one in absent.glob(_folder(fd), "slaves/*")]

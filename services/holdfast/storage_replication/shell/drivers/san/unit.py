@@ -5,7 +5,7 @@ import ctypes
 import errno
 import fcntl
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
 from holdfast.storage_replication.shell.drivers.san import scsi
@@ -27,7 +27,6 @@ _ATTENTIONS = 8
 """Unit attentions: each tells once what happened to the disk, and the command was not done."""
 _FIRST, _MOST = 1024, 65528
 """Bytes for keys: room for 127 of them, then for as many as there are."""
-T = TypeVar("T")
 
 
 class Conflict(Exception):
@@ -210,7 +209,7 @@ class LogicalUnit:
             'storage, or use `driver = "replicated"`'
         )
 
-    def _read(self, how: Callable[[bytes], T], data: bytes) -> T:
+    def _read[T](self, how: Callable[[bytes], T], data: bytes) -> T:
         try:
             return how(data)
         except ValueError as error:
