@@ -4,19 +4,18 @@
 %global _buildhost reproducible
 %global use_source_date_epoch_as_buildtime 1
 %global clamp_mtime_to_source_date_epoch 1
-# Wheels are compressed already.
+# The archives are compressed already.
 %global _binary_payload w1.gzdio
 
 Name: holdfast
 Version: @VERSION@
-Release: 1.@SYSTEM@
+Release: 1.el9
 Summary: High availability for services on a small group of hosts
 License: Apache-2.0
 Packager: @MAINTAINER@
 AutoReqProv: no
-Requires: @DEPENDS@, openssh-clients, glibc >= 2.34
-Requires(post): @PYTHON@
-Requires(preun): @PYTHON@
+Requires: @DEPENDS@, ca-certificates, openssh-clients, glibc >= 2.34
+Requires(post): coreutils, gzip, tar, util-linux
 Recommends: iproute, iptables-nft, qemu-img
 Suggests: @FENCING@, bash-completion
 
@@ -24,7 +23,7 @@ Suggests: @FENCING@, bash-completion
 Holdfast restarts a failed service, moves it with its replicated data to
 another host, and explains why it did so.
 
-This package installs the command and the wheels that it deploys to the
+This package installs the command and the runtime that it deploys to the
 hosts of a cluster. It starts and restarts no service.
 
 %install
@@ -34,12 +33,12 @@ mkdir -p %{buildroot}/etc/dnf/protected.d
 echo holdfast >%{buildroot}/etc/dnf/protected.d/holdfast.conf
 
 %post
-@PYTHON@ -IBS /usr/lib/holdfast/installer configure
+/usr/lib/holdfast/setup configure
 
 %preun
 # The argument counts the versions that remain: 0 is a removal, 1 an upgrade.
 if [ "$1" = 0 ]; then
-    @PYTHON@ -IBS /usr/lib/holdfast/installer remove
+    /usr/lib/holdfast/setup remove
 fi
 
 %files
@@ -54,5 +53,5 @@ fi
 %license /usr/share/licenses/holdfast
 
 %changelog
-* @DAY@ @MAINTAINER@ - @VERSION@-1.@SYSTEM@
+* @DAY@ @MAINTAINER@ - @VERSION@-1.el9
 - Version @VERSION@. The file changelog.gz lists its changes.

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from holdfast.console.deploy.machine import ETC, INSTALL_WITHIN, read_file, run
+from holdfast.local.paths import OWN_KINDS
 
 STATE_VOLUME = "holdfast-state"
 _LABEL = "com.docker.compose"
@@ -64,6 +65,7 @@ def in_image(image: str, script: str, *, options: tuple[str, ...] = (), text: st
     """The output of a shell script, with `text` as its input. Raises Failed."""
     return run(
         *("docker", "run", "--rm", "--interactive", "--network=host", "--user=root", *options),
+        f"--volume={OWN_KINDS}:{OWN_KINDS}:ro",
         *("--entrypoint=/bin/sh", image, "-euc", script),
         cure=f"{image} cannot use the cluster file: change the file, or take another image",
         text=text,

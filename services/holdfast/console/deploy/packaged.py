@@ -1,58 +1,63 @@
-"""What the scripts of the deb and rpm packages do: `configure` and `remove`.
+"""What the deb and the rpm do once their release is unpacked: `configure` and `remove`.
 
-Neither starts or restarts a service: unattended upgrades could otherwise restart all voters at
-once. The packages carry this file and those that it imports, and run it with the system's Python.
+packaging/setup runs it with the Python of that release.
 """
 
 import contextlib
 import sys
 from pathlib import Path
 
-from holdfast.console.deploy import releases, wheels
+from holdfast.console.deploy import releases
 from holdfast.console.deploy.machine import (
     COMMAND,
     PACKAGED,
-    PACKAGED_WHEELS,
     RELEASES,
-    UNITS,
     Failed,
-    holdfast_starts,
-    python_of,
     session,
-    this_python,
+    write_file,
 )
 
-_UNITS_BY_HAND = Path("/etc/systemd/system")
+_PYTHON_GUARDS = {
+    Path("/etc/apt/apt.conf.d/50holdfast-python"): 'APT::NeverAutoRemove:: "^{name}$";\n',
+    Path("/etc/dnf/protected.d/holdfast-python.conf"): "{name}\n",
+}
+"""For each package manager, a file and its line that keeps a package installed."""
 
 
 def configure() -> None:
-    """Make the package's release, also after a change of Python, and run `holdfast` from it."""
-    python, package = this_python(), wheels.read(PACKAGED_WHEELS)
-    unfit = [str(one.parent) for one in RELEASES.glob("*/complete") if not _fits(one.parent)]
-    release = wheels.release_name(package, python, host=True, unfit=unfit)
-    releases.install(wheels.for_python(package, python), release, host=True)
-    _link(PACKAGED, RELEASES / release / "bin")
+    """Run `holdfast` from this release."""
+    release = Path(sys.prefix)
+    _link(PACKAGED, release / "bin")
     if _is_ours(COMMAND):  # first on the path, and `upgrade` needs the new version's command
-        _link(COMMAND, RELEASES / release / "bin/holdfast")
+        _link(COMMAND, release / "bin/holdfast")
     releases.prune()
+    _guard_system_python()
 
 
 def remove() -> None:
-    """Delete the environments. Data and keys stay."""
-    if any((one / "holdfast@.service").exists() for one in (UNITS, _UNITS_BY_HAND)):
-        raise Failed(
-            "this machine is a place of a cluster, and needs the package's dependencies",
-            "take it out first with `holdfast node remove`, or as `holdfast manual uninstall` says",
-        )
+    """Delete the releases. Data and keys stay."""
     for link in filter(_is_ours, (PACKAGED, COMMAND)):
         link.unlink()
+    for file in (releases.PREVIOUS, *_PYTHON_GUARDS):
+        file.unlink(missing_ok=True)
     releases.prune(kept=0)
     with contextlib.suppress(OSError):  # a process still uses a release
         RELEASES.rmdir()
 
 
-def _fits(environment: Path) -> bool:
-    return python_of(environment) == this_python() and holdfast_starts(environment)
+def _guard_system_python() -> None:
+    """Keep `autoremove` from the system's Python while an environment of 1.1.0 needs it.
+
+    The package of 1.1.0 brought that Python as a dependency. Its environment runs until the
+    cluster is upgraded, and is the way back afterwards.
+    """
+    links = [link for link in RELEASES.glob("*/bin/python3*") if link.is_symlink()]
+    names = sorted({"python3", *(link.resolve().name for link in links)})
+    for file, line in _PYTHON_GUARDS.items():
+        if links and file.parent.is_dir():
+            write_file(file, "".join(line.format(name=name) for name in names), 0o644)
+        else:
+            file.unlink(missing_ok=True)
 
 
 def _is_ours(link: Path) -> bool:
@@ -73,3 +78,7 @@ def main() -> None:
     except Failed as error:
         problem, cure = error.args
         sys.exit(f"holdfast: {problem}\nholdfast: {cure}")
+
+
+if __name__ == "__main__":
+    main()
