@@ -15,7 +15,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help demo check quick test suite docs generate dist
 .PHONY: compose-demo collected test-loaded constraints trace-backends
-.PHONY: simulate crash-replay soak bench docs-serve tag-check wheel packages manual image image-arm64 clean
+.PHONY: simulate crash-replay soak bench docs-serve tag-check wheel packages signing-key repository manual image image-arm64 clean
 
 help: ## this list; CONTRIBUTING.md names the rarer targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -129,8 +129,8 @@ docs: $(STAMP) ## the manual, in site/
 docs-serve: $(STAMP)
 	$(BIN)/mkdocs serve
 
-# The hosted workflow makes these for a tag.
-dist: wheel packages manual image ## the files of a release, in dist/
+# For a tag, the hosted workflow makes all of these but the repository, since it has no key.
+dist: signing-key wheel packages repository manual image ## the files of a release, in dist/; needs SIGNING_KEY=...
 
 VERSION = $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' pyproject.toml)
 tag-check:
@@ -140,9 +140,17 @@ tag-check:
 wheel: $(STAMP)
 	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
 
-# A deb for Debian 12 and for 13, and an rpm for RHEL 9, for x86-64 and arm64 (Debian: git lintian rpm rpmlint).
+# The archive, the deb and the rpm, for x86-64 and arm64. It needs micromamba (and of Debian: git lintian rpm rpmlint).
 packages: $(STAMP)
 	$(BIN)/python packaging/builder.py --lint --for x86_64 --for aarch64
+
+signing-key:
+	@[ -n "$$SIGNING_KEY" ] || { echo "The apt repository needs SIGNING_KEY, the fingerprint of a secret key in your GnuPG." \
+		"'make packages' builds the packages without it." >&2; exit 1; }
+
+# It adds this version's debs in dist/ to dist/apt (Debian: apt-utils gpg gpg-agent).
+repository: signing-key $(STAMP) | $(if $(filter dist packages,$(MAKECMDGOALS)),packages)
+	$(BIN)/python packaging/repository.py --key "$$SIGNING_KEY" dist/holdfast_$(VERSION)-1_*.deb
 
 manual: docs
 	mkdir -p dist

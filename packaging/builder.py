@@ -20,12 +20,11 @@ from email.utils import formatdate
 from pathlib import Path
 
 import runtime
-from interpreter import HOST
-from tools import HERE, ROOT, run
-
 from holdfast.console.deploy import archives, prerequisites, unpacking
 from holdfast.console.deploy.machine import PACKAGED_ARCHIVES, RELEASES, UNITS
 from holdfast.local import disk_reserve
+from interpreter import HOST
+from tools import HERE, ROOT, run
 
 FORMATS = ("deb", "rpm")
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -44,7 +43,9 @@ def main() -> None:
     parser.add_argument("formats", nargs="*", choices=FORMATS, help="default: both")
     parser.add_argument("--out", type=Path, default=ROOT / "dist", metavar="FOLDER")
     parser.add_argument("--lint", action="store_true", help="also run lintian and rpmlint")
-    parser.add_argument(
+    source = parser.add_mutually_exclusive_group()
+    source.add_argument("--archive", type=Path, help="package this one, and build none")
+    source.add_argument(
         "--for",
         dest="processors",
         action="append",
@@ -53,6 +54,7 @@ def main() -> None:
     )
     arguments = parser.parse_args()
     processors = list(dict.fromkeys(arguments.processors or [HOST]))
+    given = [arguments.archive] if arguments.archive else []
     formats = list(dict.fromkeys(arguments.formats or FORMATS))
     require_programs(formats, arguments.lint)
     os.umask(0o022)
@@ -61,18 +63,18 @@ def main() -> None:
         common = Path(room, "common")
         folder = common / PACKAGED_ARCHIVES.relative_to("/")
         folder.mkdir(parents=True)
-        for processor in processors:
-            built = runtime.build(processor, out)
-            shutil.copyfile(built, folder / built.name)
-            sys.stdout.write(f"{built}\n")
+        out.mkdir(parents=True, exist_ok=True)
+        for file in given or (runtime.build(processor, out) for processor in processors):
+            shutil.copyfile(file, folder / file.name)
         add_help(common)
-        for name, archive in itertools.product(formats, archives.read(folder).archives.values()):
+        contained = list(archives.read(folder).archives.values())
+        for name, archive in itertools.product(formats, contained):
             tree = shutil.copytree(common, Path(room, "build", "tree"))
             add_scripts(tree, archive)
             target = {"VERSION": archive.version, "PROCESSOR": archive.processor}
             package = (build_rpm if name == "rpm" else build_deb)(tree, values | target, out)
             shutil.rmtree(tree.parent)
-            if arguments.lint and archive.processor == processors[0]:  # the others are alike
+            if arguments.lint and archive is contained[-1]:  # the others are alike
                 lint(package)
             sys.stdout.write(f"{package}\n")
 

@@ -48,8 +48,8 @@ jobs:
     if: github.ref_type == 'tag'
     needs: test
     runs-on: ubuntu-latest
-    timeout-minutes: 20
-    container: debian:12
+    timeout-minutes: 30
+    container: python:3.15-slim-trixie
     steps:
       - name: Install packages
         env:
@@ -57,11 +57,15 @@ jobs:
         run: |
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends \
-            ca-certificates git make python3 python3-venv lintian rpm rpmlint
+            ca-certificates bzip2 curl git make lintian rpm rpmlint
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Build the wheel, the packages and the manual
+      - name: Build the wheel, the archives, the packages and the manual
         run: |
           useradd --create-home builder
           chown -R builder: .

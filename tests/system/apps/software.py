@@ -4,6 +4,7 @@ import shutil
 import sys
 from pathlib import Path
 
+from tests.support import runtime
 from tests.support.cache import cached, run
 from tests.support.debian import DEB
 from tests.support.documents import ROOT
@@ -18,9 +19,10 @@ def other_postgresql() -> Path:
     return folder / "files"
 
 
-def deb(folder: Path) -> Path:
-    """The package for the hosts' release of Debian, built from this checkout."""
-    run(sys.executable, "packaging/builder.py", "--out", folder, DEB)
+def deb(folder: Path, archive: Path | None = None) -> Path:
+    """Build the package of this checkout, or around another archive, and return it."""
+    builder = (sys.executable, "packaging/builder.py", "--archive", archive or runtime.archive())
+    run(*builder, "--out", folder, "deb")
     return next(folder.glob("*.deb"))
 
 

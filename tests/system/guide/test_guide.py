@@ -242,15 +242,10 @@ def next_version(folder):
     """The package of the last commit, with a higher version number."""
     subprocess.run(["git", "clone", "--quiet", ROOT, folder], check=True, timeout=300)
     project = folder / "pyproject.toml"
-    installed = metadata.distribution("holdfast")
-    series, _, patch = installed.version.rpartition(".")
-    # The builder reads the installed metadata, and finds a file in its own folder first.
-    for file, text in (
-        (project, project.read_text()),
-        (folder / "packaging/holdfast.egg-info", installed.read_text("METADATA")),
-    ):
-        file.write_text(text.replace(installed.version, f"{series}.{int(patch) + 1}", 1))
-    argv = [sys.executable, "packaging/builder.py", "--out", "dist", "deb12"]
+    version = metadata.version("holdfast")
+    series, _, patch = version.rpartition(".")
+    project.write_text(project.read_text().replace(version, f"{series}.{int(patch) + 1}", 1))
+    argv = [sys.executable, "packaging/builder.py", "--out", "dist", "deb"]
     subprocess.run(argv, cwd=folder, check=True, timeout=1200)
     return next(folder.glob("dist/*.deb"))
 

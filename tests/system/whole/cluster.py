@@ -11,7 +11,7 @@ from pathlib import Path
 import tomlkit
 
 from tests.hosts import power
-from tests.support.debian import DEB, POSTGRESQL, adapted
+from tests.support.debian import POSTGRESQL, adapted
 from tests.system.apps import manual
 from tests.system.apps.heavy_days import ACTIONS, LargePostgreSQL
 from tests.system.apps.results import Result
@@ -26,7 +26,7 @@ LONG = 1800.0
 
 def command(page: str, start: str) -> str:
     """A command of the manual, with this site's addresses, fence device, profile and release."""
-    line = adapted(manual.command(page, start)).replace("deb12", DEB)
+    line = adapted(manual.command(page, start))
     for example, own in (OWN_VALUES | manual.WITHOUT_MAIL).items():
         line = line.replace(example, own)
     return line

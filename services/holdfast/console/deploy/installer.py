@@ -8,7 +8,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from holdfast.console.deploy import releases
+from holdfast.console.deploy import own_kinds, releases
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
     delete_cluster_files,
@@ -84,6 +84,7 @@ def check(files: Files, environment: str) -> list[str]:
     """Try the bundle with that version, changing nothing. Returns the services to (re)start."""
     manifest = manifest_of(files)
     _check_machine(manifest, environment)
+    own_kinds.require_kept(installed_environment(), environment)
     with tempfile.TemporaryDirectory(dir="/run") as name:
         room = Path(name)
         with contextlib.suppress(FileNotFoundError):  # the bundle lacks keys that were moved here

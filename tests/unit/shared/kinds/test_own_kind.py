@@ -1,11 +1,14 @@
 """The kind that the page on resources shows does what it says."""
 
 import asyncio
+import shutil
 import sys
 from pathlib import Path
 
 import pytest
 
+from holdfast.console.deploy import own_kinds
+from holdfast.console.deploy.machine import Failed
 from holdfast.events.fields import Health
 from holdfast.kinds import registry
 from holdfast.kinds.base import Host, ResourceState, RunAction
@@ -38,6 +41,18 @@ def test_a_folder_that_others_can_change_is_ignored(folder: Path, name: str, cap
     assert "flag" not in registry.packages()
     assert str(folder) not in sys.path
     assert folder / name in caplog.records[0].args
+
+
+def test_an_upgrade_does_not_leave_a_kind_behind(folder: Path, tmp_path: Path, monkeypatch) -> None:
+    old, new = str(tmp_path / "old"), str(tmp_path / "new")
+    shutil.copytree(folder, f"{old}/lib/python3.11/site-packages")
+    monkeypatch.setattr(own_kinds, "OWN_KINDS", str(tmp_path / "absent"))
+    own_kinds.require_kept(old, old)
+    own_kinds.require_kept(new, old)
+    with pytest.raises(Failed, match="`flag`"):
+        own_kinds.require_kept(old, new)
+    monkeypatch.setattr(own_kinds, "OWN_KINDS", str(folder))
+    own_kinds.require_kept(old, new)
 
 
 async def test_the_example_is_found_started_watched_and_stopped(

@@ -4,19 +4,20 @@ QEMU translates each call for this machine's kernel. That tries the numbers and 
 Holdfast uses on arm64, except for calls that QEMU lacks.
 """
 
-import shutil
 import sys
 from collections.abc import Callable, Iterator
 
 import pytest
 
 from holdfast.console.deploy.prerequisites import APT
+from tests.support import runtime
 from tests.support.cache import cached, run
 from tests.support.debian import SUITE
 from tests.support.documents import ROOT
+from tests.system.apps import software
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3000)]
-PACKAGES = ",".join([*APT["python"], *APT["volumes"], "openssh-client", "procps"])
+PACKAGES = ",".join([*APT["volumes"], "ca-certificates", "openssh-client", "procps"])
 TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis", "pyroute2")
 ENVIRONMENT = "/opt/holdfast-releases/packaged"
 SYSTEM_CALLS = (
@@ -41,7 +42,7 @@ exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 sh -ec "$2"
 
 
 @pytest.fixture(scope="module")
-def shell(tmp_path_factory, deb) -> Iterator[Callable[[str], str]]:
+def shell(tmp_path_factory, emulator) -> Iterator[Callable[[str], str]]:
     """Runs a script without a network on a Debian with the package. The checkout is in /mnt."""
     with cached("arm64", SUITE, PACKAGES) as (folder, missing):
         if missing:
@@ -49,18 +50,17 @@ def shell(tmp_path_factory, deb) -> Iterator[Callable[[str], str]]:
             run("unshare", "--mount", "mmdebstrap", *options, SUITE, folder / "root")
     root = tmp_path_factory.mktemp("arm64") / "root"
     run("cp", "-a", folder / "root", root)
-    shutil.copy(deb, root)
+    deb = software.deb(root, runtime.archive("aarch64"))
 
     def inside(script: str) -> str:
         return run("unshare", "--mount", "--net", "sh", "-ec", _ENTER, root, ROOT, script)
 
     try:
         inside(f"apt-get install -y --no-install-recommends /{deb.name}")
-        python = inside("python3 -c 'import sys; print(*sys.version_info[:2], sep=\".\")'").strip()
         run(
             *(sys.executable, "-m", "pip", "install", "--quiet", "--no-compile"),
             *("--platform=manylinux_2_28_aarch64", "--platform=manylinux2014_aarch64"),
-            *("--only-binary=:all:", f"--python-version={python}", f"--target={root}/tools"),
+            *("--only-binary=:all:", f"--target={root}/tools"),
             *("--constraint", "constraints.txt", *TOOLS),
         )
         yield inside

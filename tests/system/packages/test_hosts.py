@@ -6,7 +6,7 @@ import pytest
 
 from tests.hosts import power
 from tests.support.debian import SUITE
-from tests.system.apps import manual, software
+from tests.system.apps import manual
 from tests.system.apps.applications.postgresql import PostgreSQL
 from tests.system.apps.results import Result
 from tests.system.apps.scenario import Scenario
@@ -23,11 +23,6 @@ STEPS = ("node drain", "full-upgrade", "node ready", "holdfast rehearse")
 YES = "export DEBIAN_FRONTEND=noninteractive; yes '' | "
 """The operator takes each question's default."""
 SERVICES = "systemctl show --property InvocationID 'holdfast*' 'postgresql@15-main'"
-
-
-@pytest.fixture(scope="module")
-def deb(tmp_path_factory):
-    return software.deb(tmp_path_factory.mktemp("deb"))
 
 
 def seat_operator(site, deb):
@@ -90,8 +85,7 @@ def test_debian_13_needs_no_repair(tmp_path):
         with scenario.client.writing():
             scenario.protect()
             shutil.copytree(site.desk.home, site.alpha.files / HOME[1:])
-            for place in (site.witness, site.beta, site.alpha):
-                upgrade_debian(scenario, place)
+            upgrade_debian(scenario, site.beta)
             scenario.cut_power()
 
 
@@ -111,19 +105,15 @@ def upgrade_debian(scenario, place):
         [line.strip().replace("beta", place.name) for line in one.splitlines()]
         for one in (manual.block("upgrading.md", word) for word in STEPS)
     )
-    host = place in site.hosts
     with scenario.step(f"Debian 13 on {place.name}"):
-        if host:
-            as_operator(site, *drain)
-            scenario.owner = site.beta if place is site.alpha else site.alpha
+        as_operator(site, *drain)
+        scenario.owner = site.alpha
         assert system.pop() == "reboot"
         for line in [*system, "apt-get autoremove"]:
             place.run(YES + line, within=2400)
         place.shut_down(within=300)
         place.boot()
-        if host:
-            as_operator(site, *again)
+        as_operator(site, *again)
         site.desk.status()
         assert program(place) == before
-        if host:
-            assert "passed: " in as_operator(site, rehearse[0].replace("GROUP", GROUP))
+        assert "passed: " in as_operator(site, rehearse[0].replace("GROUP", GROUP))

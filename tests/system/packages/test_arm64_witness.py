@@ -13,7 +13,7 @@ from tests.system.apps import manual
 from tests.system.apps.site import opened
 from tests.system.apps.test_hosts import UNCHANGED
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.usefixtures("emulator")]
 
 
 def programs(place):

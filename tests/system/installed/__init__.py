@@ -1,1 +1,0 @@
-"""What is published, installed outside the checkout."""

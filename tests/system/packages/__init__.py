@@ -1,0 +1,1 @@
+"""What is published: the archive, the wheel, the packages and their repository."""
