@@ -19,6 +19,7 @@ BINUTILS = {"x86_64": "2.46.1", "aarch64": "2.45.1"}
 # orjson asks for Rust 1.95 only because that made the hint `cold_path` stable. Drop these with
 # RUSTC_BOOTSTRAP when RUST is newer.
 _OLDER_RUST = ("--ignore-rust-version", "--", "-Zcrate-attr=feature(cold_path)")
+_FOR_X86 = r"cargo:rustc-cfg=feature=\"avx512\""
 _PYTHON = f"""\
 implementation=CPython
 version={interpreter.VERSION}
@@ -62,6 +63,10 @@ def _compile(folder: Path, processor: str) -> None:
             files.extractall(room, filter="data")
         [source] = Path(room).glob("orjson-*")
         (source / "python.cfg").write_text(_PYTHON)
+        if processor != "x86_64":  # The script asks for the processor that builds, not the target.
+            script = source / "build.rs"
+            lines = script.read_text().splitlines(keepends=True)
+            script.write_text("".join(line for line in lines if _FOR_X86 not in line))
         run(
             *("cargo", "rustc", "--release", "--frozen", "--target", target),
             f"--config=target.{target}.linker='{gcc}'",

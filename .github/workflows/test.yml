@@ -57,7 +57,7 @@ jobs:
         run: |
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends \
-            ca-certificates bzip2 curl git make lintian rpm rpmlint
+            bzip2 ca-certificates curl git make lintian rpm rpmlint
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -82,8 +82,7 @@ class _Page:
                 raise HoldfastError(
                     f"{error.name} is not installed",
                     place=sys.prefix,
-                    cure="install the extra `holdfast[web]` there, or give `holdfast upgrade` "
-                    "wheels that include it",
+                    cure="install the extra `holdfast[web]` there",
                 ) from error
             self._listener = Listener(self._rt)
         await self._listener.serve(site)

@@ -54,8 +54,8 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
         alpha.run(YES + install, within=1200)
         assert alpha.run(SERVICES) == before
         alpha.run(init)
-        said = alpha.run(deploy, within=1800)
-        assert "beta: installing with apt-get what it lacks for volumes\n" in said
+        alpha.run(deploy, within=1800)
+        site.on_each(lambda one: one.run("ls /etc/ssl/certs/ca-certificates.crt"), site.places)
         shutil.copytree(alpha.files / HOME[1:], site.desk.home)  # for the test to watch
         scenario = Scenario(site, database, Result())
         scenario.group = GROUP

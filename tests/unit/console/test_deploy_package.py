@@ -224,8 +224,8 @@ def test_each_step_that_the_console_asks_for_is_listed():
 
 
 def test_each_role_needs_its_own_packages():
-    assert list(prerequisites.needs(WEB, "alpha")) == ["unpacking", "volumes", "fencing"]
-    assert list(prerequisites.needs(WEB, "witness")) == ["unpacking", "fencing"]
+    assert list(prerequisites.needs(WEB, "alpha")) == ["unpacking", "TLS", "volumes", "fencing"]
+    assert list(prerequisites.needs(WEB, "witness")) == ["unpacking", "TLS", "fencing"]
 
 
 async def test_a_package_that_cannot_be_had_stops_no_other(tmp_path, monkeypatch, capsys):

@@ -15,14 +15,17 @@ _FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
 _VOLUMES_APT, _VOLUMES_DNF = packages(_FOR_VOLUMES)
 APT = {
     "unpacking": ["tar", "gzip"],
+    "TLS": ["ca-certificates"],
     "volumes": [*_VOLUMES_APT, "libnss-wrapper", "nbd-client"],  # RHEL has nbd only in EPEL
     "fencing": ["fence-agents", "ipmitool", "snmp"],
 }
 DNF = {
     "unpacking": ["tar", "gzip"],
+    "TLS": ["ca-certificates"],
     "volumes": _VOLUMES_DNF,
     "fencing": ["fence-agents-all"],
 }
+_HAS_AUTHORITIES = "[ -e /etc/ssl/certs/ca-certificates.crt ] || [ -e /etc/pki/tls/cert.pem ]"
 # Nothing is removed, and needrestart restarts nothing. A new machine may still be updating itself.
 _APT_GET = (
     "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=300"
@@ -35,7 +38,7 @@ _INSTALL = {
 
 def needs(cluster: ClusterFile, place: str) -> dict[str, str]:
     """The rows of the tables that the place needs, each with a shell's test that it is met."""
-    tests = {"unpacking": _has("tar", "gzip")}
+    tests = {"unpacking": _has("tar", "gzip"), "TLS": _HAS_AUTHORITIES}
     if place in cluster.nodes:
         tests["volumes"] = f"{_has(*_FOR_VOLUMES)} && ({_has('nbd-client')} || ! {_has('apt-get')})"
     if _agents(cluster) and place in cluster.cluster.all_voters():
