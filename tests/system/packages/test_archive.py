@@ -51,7 +51,8 @@ def test_it_runs_from_any_folder_and_ignores_the_user_s_packages(system):
     assert parts["holdfast"] == version("holdfast")
     assert (parts["Python"], parts["OpenSSL"]) == (listed["python"], listed["openssl"])
     assert system.run(f"{FOLDER}/bin/nats-server --version").endswith(f"v{parts['nats-server']}\n")
-    assert "<resource-agent" in system.run(f"{FOLDER}/bin/fence_holdfast_host --action=metadata")
+    agent = f"echo action=metadata | {FOLDER}/bin/fence_holdfast_host"
+    assert "<resource-agent" in system.run(agent)
 
     # A copy has other times, and Python would write the bytecode that it cannot use.
     system.run(
