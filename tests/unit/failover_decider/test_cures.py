@@ -206,8 +206,8 @@ def test_what_goes_on_by_itself_is_not_critical(settings: dict[str, Any], happen
 def test_a_failed_start_on_the_standby_counts_until_a_start_there_succeeds() -> None:
     world = started()
     standby_does_not_start(world)
-    (found,) = wrong(world)
-    assert "its last start on beta failed" in found.text
+    assert len(wrong(world)) == 1
+    assert list(status(leader(world), world.now).groups[0].failed_starts) == ["beta"]
     (obstacle,) = _tried(leader(world), "g0", "beta", PreflightReply()).obstacles
     assert obstacle.startswith("its last start on beta failed")
 
@@ -221,8 +221,9 @@ def test_a_failed_start_on_the_standby_counts_until_a_start_there_succeeds() -> 
 def test_a_failed_start_on_one_of_two_standbys_is_a_note() -> None:
     world = started(nodes=("alpha", "beta", "delta"))
     standby_does_not_start(world)
-    (found,) = findings(status(leader(world), world.now))
-    assert "its last start on beta failed" in found.text
+    reply = status(leader(world), world.now)
+    (found,) = findings(reply)
+    assert list(reply.groups[0].failed_starts) == ["beta"]
     assert not found.wrong
 
 

@@ -54,7 +54,7 @@ def test_what_an_operator_stopped_stays_down_when_the_file_enables_it_again() ->
     reload(world, g0={"enabled": False})
     reload(world, g0={})
     assert world.record().phase == Phase.HELD
-    assert "an operator stopped it" in world.record().reason
+    assert world.record().ordered_down
 
 
 def test_a_host_lost_while_a_disabled_group_stops_does_not_bring_it_back() -> None:

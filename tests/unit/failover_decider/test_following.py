@@ -5,6 +5,7 @@ import pytest
 from holdfast.config.model import Followed
 from holdfast.events import Health
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
+from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.whatif.prediction import predict
 from tests.unit.failover_decider.test_cures import leader, started, wrong
 from tests.unit.failover_decider.test_whatif import snapshots
@@ -33,7 +34,7 @@ def owner(world):
 def test_status_fails_while_no_standby_works(world):
     fail(world, "beta")
     (finding,) = wrong(world)
-    assert "could not survive the loss of alpha" in finding.text
+    assert [loss.node for loss in status(leader(world), world.now).unbearable] == ["alpha"]
     assert DOWN in finding.text
     fail(world, "beta", Health.OK)
     assert wrong(world) == []

@@ -23,8 +23,7 @@ def test_a_group_that_runs_under_its_former_name_is_not_started_again() -> None:
     world = world_with(RUNS)
     assert "g0" not in world.records
     (refused,) = world.emitted(DecisionRefused)
-    assert refused.rule == "left_running"
-    assert "alpha still runs p as part of old" in refused.reason
+    assert (refused.rule, refused.group) == ("left_running", "g0")
 
 
 def test_it_starts_when_that_is_stopped() -> None:

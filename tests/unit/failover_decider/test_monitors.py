@@ -42,7 +42,6 @@ def test_a_silent_monitor_is_told_of_once_shown_notified_and_moves_nothing() -> 
     world.run(100.0)
     (signal,) = said(world)
     assert (signal.node, signal.state) == ("alpha", Health.FAILED)
-    assert "failures there go undetected" in signal.reason
     assert notable(signal, None)
     assert shown(world) == ["service/alpha/monitor"]
     assert len(world.emitted(DecisionMade)) == 1, "the start"

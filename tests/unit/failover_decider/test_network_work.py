@@ -155,7 +155,7 @@ def test_a_host_whose_goodbye_no_voter_heard_gets_its_lease_by_an_operators_word
     world.run(30.0)
     beta = told_of(world, "beta")
     assert (beta.state, beta.lease_valid, beta.lease_kept_for) == ("alive", False, "boot-beta-1")
-    assert any("`holdfast fence confirm beta`" in one.text for one in findings(seen(world)))
+    assert "holdfast fence confirm beta" in [one.command for one in findings(seen(world))]
     assert isinstance(world.vouch("confirm", "beta", boot="boot-beta-2"), Refused), "it beats"
     assert isinstance(world.vouch("confirm", "beta", boot="boot-beta-1"), Begun)
     world.run(5.0)

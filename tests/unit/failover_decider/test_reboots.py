@@ -98,7 +98,7 @@ def test_hands_that_never_come_up_are_told_of_where_nothing_ends_the_node(kind: 
     world.run(40.0)
     assert world.record().owner == "alpha"
     (refusal,) = [r for r in world.emitted(DecisionRefused) if r.rule == "hands_silent"]
-    assert "recovery on alpha is silent" in refusal.reason
+    assert refusal.node == "alpha"
     world.hosts["alpha"].frozen = False
     world.run(20.0)
     assert world.record().phase == Phase.ACTIVE

@@ -47,7 +47,6 @@ def test_what_waits_for_a_node_stays_down_when_it_comes(waiting: Callable[[], Wo
     world.run(1.0)
     record = world.record()
     assert (record.phase, record.owner, record.ordered_down) == (Phase.HELD, None, True)
-    assert "an operator stopped it" in record.reason
     assert isinstance(world.ask("stop"), Refused), "it is stopped"
     world.boot("alpha")
     world.start_decider("alpha")
@@ -69,7 +68,7 @@ def test_a_stop_that_failed_is_tried_again() -> None:
     world.run(5.0)
     record = world.record()
     assert (record.phase, record.owner, record.epoch) == (Phase.HELD, None, epoch)
-    assert "an operator stopped it" in record.reason
+    assert record.ordered_down
     assert isinstance(world.ask("start"), Begun)
     world.run(5.0)
     assert world.record().phase == Phase.ACTIVE
