@@ -75,14 +75,14 @@ def present() -> Build:
     return Build(kept, kept.parent, archive.release)
 
 
-def previous() -> Build:
-    """Return the previous release, with the dependencies that it pins."""
-    with cached("previous", PREVIOUS_COMMIT, run(_SYSTEM_PYTHON, "-V")) as (folder, missing):
+def previous(number: str = PREVIOUS, commit: str = PREVIOUS_COMMIT) -> Build:
+    """Return the previous release or an older one, with the dependencies that it pins."""
+    with cached("previous", commit, run(_SYSTEM_PYTHON, "-V")) as (folder, missing):
         wheels, environment = folder / "wheels", folder / "environment"
         if missing:
             source, pins = folder / "source.tar", folder / "constraints.txt"
-            run("git", "archive", "--prefix=holdfast/", "--output", source, PREVIOUS_COMMIT)
-            pins.write_text(run("git", "show", f"{PREVIOUS_COMMIT}:constraints.txt"))
+            run("git", "archive", "--prefix=holdfast/", "--output", source, commit)
+            pins.write_text(run("git", "show", f"{commit}:constraints.txt"))
             run(_SYSTEM_PYTHON, "-m", "venv", environment)
             pip = (environment / "bin/pip", "--disable-pip-version-check", "--quiet")
             run(*pip, "wheel", "--constraint", pins, "--wheel-dir", wheels, f"{source}[host,web]")
@@ -92,7 +92,7 @@ def previous() -> Build:
             (environment / "complete").touch()
             source.unlink()
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(wheels.glob("*.whl"))))
-    return Build(wheels, environment, f"{PREVIOUS}-{digest.hexdigest()[:12]}", "-host")
+    return Build(wheels, environment, f"{number}-{digest.hexdigest()[:12]}", "-host")
 
 
 def previous_image() -> str:

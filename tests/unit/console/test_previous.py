@@ -1,20 +1,21 @@
 """Nothing older than the previous release may run beside this version."""
 
 from importlib.metadata import version
+from pathlib import Path
 
 import pytest
 
 from holdfast.console.deploy import previous
 from holdfast.console.deploy.previous import Edit, Facts, LocalEdit, TooOld
 from holdfast.console.deploy.previous_facts import find_edit
-from tests.system.year.builds import RELEASED
+from tests.support import builds
 from tests.unit.shared.config.test_applied import GAMMA, TELEMETRY, VOLUME, Place, fast
 
 EDIT = Edit(file="/etc/holdfast/cluster.toml", configuration=7, changes=["cluster.profile = fast"])
 
 
 def test_the_oldest_version_is_the_one_that_upgrades_are_tested_from():
-    assert list(RELEASED) == [previous.OLDEST]
+    assert previous.OLDEST == builds.PREVIOUS
 
 
 @pytest.mark.parametrize("old", ["0.1.0", "0.8.4", "1.0.0", "1.0.12"])
@@ -43,6 +44,16 @@ def test_a_process_that_has_outlived_an_upgrade_is_refused(process, remedy):
         previous.require_previous({"a": Facts(version="1.1.0", processes=[(process, "1.0.0")])})
     assert refusal.value.place == "a"
     assert remedy in refusal.value.cure
+
+
+def test_a_bundle_with_the_units_of_an_older_version_is_refused():
+    folder = Path(previous.__file__).parent
+    units = {str(path.relative_to(folder)): "" for path in folder.glob("systemd/**/*")}
+    previous.require_current_bundle("a.tar.gz", units)
+    previous.require_current_bundle("a.tar.gz", {"compose.yaml": ""})
+    older = {name: "" for name in units if not name.endswith("priority.conf")}
+    with pytest.raises(TooOld):
+        previous.require_current_bundle("a.tar.gz", older)
 
 
 def test_an_edit_is_refused_only_where_it_has_an_effect():

@@ -19,12 +19,14 @@ from holdfast.console.deploy import (
     key_steps,
     machine,
     ports,
+    previous,
+    previous_facts,
 )
 from holdfast.console.deploy.archives import is_archive
 from holdfast.console.deploy.bundle import parsed, read
 from holdfast.console.deploy.drivers import Steps, side_by_side
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
-from holdfast.console.deploy.operation import operation, preview
+from holdfast.console.deploy.operation import operation, preview, require_previous
 from holdfast.console.deploy.restarts import planned, restart_all
 from holdfast.console.deploy.rollout import Rollout
 from holdfast.console.deploy.running import USUAL, Options
@@ -54,6 +56,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
         get its dependencies. Otherwise it is the archive that was named last, if it is unchanged.
     """
     async with operation(options, "deploy", package) as rollout:
+        await require_previous(rollout)
         await preview(rollout)
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters
@@ -80,6 +83,8 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
 async def upgrade(package: Path | None = None, /, *, to: str = "", options: Options = USUAL) -> int:
     """Install a newer or older version on every place, one place at a time.
 
+    Every place must run the previous release or a later one.
+
     Groups keep running. The command stops at the first problem. Run it again to resume, or run it
     with --to to go back.
 
@@ -102,6 +107,8 @@ async def upgrade(package: Path | None = None, /, *, to: str = "", options: Opti
         elif package is None or is_archive(package):
             problem, cure = "the places run in containers", "name the new image"
             raise HoldfastError(problem, place=str(rollout.home.path), cure=cure)
+        previous.require_installable("--to", to)
+        previous.require_no_edits(await require_previous(rollout))
         rollout.text = await rollout.in_use()
         version = package or to or "the package of this command"
         await preview(rollout, f"Each place that has another version gets {version}.")
@@ -229,6 +236,7 @@ def join(bundle: Path, /) -> int:
     try:
         with machine.session():
             found = steps.inspect_machine(files)
+            _require_previous_here(bundle, files)
             acceptance.require_here(files, manifest_of(files)["place"])
             services = steps.check(files, environment)
             other_file = found["text"] not in ("", files[machine.CLUSTER])
@@ -248,6 +256,17 @@ def join(bundle: Path, /) -> int:
     done = "has the new keys; its cluster file and version stay" if differs else "runs"
     report(f"This place {done}. Delete the bundle here: it holds keys.")
     return exit_code(0, changed=changed)
+
+
+def _require_previous_here(bundle: Path, files: Files) -> None:
+    """Refuse if this machine, the bundle or its image is older than the previous release."""
+    manifest = manifest_of(files)
+    image = manifest["image"]
+    previous.require_previous({manifest["place"]: previous_facts.gather(bool(image))})
+    previous.require_current_bundle(str(bundle), files)
+    if image:
+        containers.pull(image)
+        previous.require_installable(image, previous_facts.version_of_image(image))
 
 
 def _brings_keys(files: Files, found: Found) -> bool:

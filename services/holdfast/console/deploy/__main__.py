@@ -2,7 +2,14 @@
 
 from collections.abc import Callable
 
-from holdfast.console.deploy import containers, disaster_steps, installer, key_steps, machine
+from holdfast.console.deploy import (
+    containers,
+    disaster_steps,
+    installer,
+    key_steps,
+    machine,
+    previous_facts,
+)
 from holdfast.local import step_runner
 
 STEPS: list[Callable[..., object]] = [
@@ -21,6 +28,8 @@ STEPS: list[Callable[..., object]] = [
         )
     ),
     containers.pull,
+    previous_facts.gather,
+    previous_facts.version_of_image,
     key_steps.clock_and_certificates,
     key_steps.has_newer_list,
     disaster_steps.survey,

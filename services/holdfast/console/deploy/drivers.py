@@ -7,7 +7,7 @@ from importlib.metadata import version
 from typing import Protocol
 
 from holdfast.config import ClusterFile
-from holdfast.console.deploy import containers, installer, prerequisites
+from holdfast.console.deploy import containers, installer, prerequisites, previous, previous_facts
 from holdfast.console.deploy.archives import NAME_IT, Source, is_archive, numbers
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.light_remote import LightRemote
@@ -165,6 +165,9 @@ class Compose:
             return wanted if upgrade else place.found["environment"]
         image = self._image if upgrade or not place.runs else place.found["environment"]
         await place.remote.run(containers.pull, image)
+        if image != place.found["environment"]:
+            found = await place.remote.run(previous_facts.version_of_image, image)
+            previous.require_installable(image, found)
         return image
 
     def upgraded(self) -> None:

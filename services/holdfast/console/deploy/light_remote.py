@@ -24,6 +24,7 @@ from holdfast.config.light_witness import LightWitness
 from holdfast.console.deploy import bundle, cluster_file, sealing
 from holdfast.console.deploy.key_steps import digest_of_keys
 from holdfast.console.deploy.machine import CLUSTER, STEP_WITHIN, as_bytes
+from holdfast.console.deploy.previous import Facts
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.steps import Files, Found, manifest_of
 from holdfast.errors import HoldfastError
@@ -91,6 +92,10 @@ class LightRemote(Remote):
             async with connected(Which(config=self.folder / CLUSTER, secrets=self.folder)) as bus:
                 return [await ask_place(bus, request) for request in requests][-1]
         return None
+
+    async def _gather(self, in_containers: bool) -> Facts:
+        found = await self.installed(1)
+        return Facts(version=found.version) if found else Facts()
 
     async def _inspect_machine(self, files: Files) -> Found:
         if (found := await self.installed()) is None:

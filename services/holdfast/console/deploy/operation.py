@@ -8,14 +8,16 @@ from holdfast.applied.local_file import edited_settings
 from holdfast.client.recording import record_reason
 from holdfast.client.terminal import report
 from holdfast.config.live import fixed
-from holdfast.console.deploy import machine
+from holdfast.console.deploy import machine, previous, previous_facts
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, side_by_side
+from holdfast.console.deploy.light_remote import LightRemote
 from holdfast.console.deploy.remote import NoAnswer, NoRelease
 from holdfast.console.deploy.rollout import Rollout, begin
 from holdfast.console.deploy.running import Options
 from holdfast.console.frame.endings import OnlyPlanned, Unchanged
 from holdfast.console.provision import key_list
+from holdfast.keys import outdated
 
 
 @asynccontextmanager
@@ -29,6 +31,32 @@ async def operation(
         raise Unchanged
     if options.reason:
         await record_reason(rollout.home.which, name, options.reason)
+
+
+async def require_previous(rollout: Rollout) -> dict[str, previous.Facts]:
+    """Refuse a cluster with anything older than the previous release, and return the facts.
+
+    A machine that does not answer stops the command. One that is shut out is not asked, and gets
+    its software anew when it returns.
+    """
+    home = rollout.home
+
+    async def gather(name: str) -> previous.Facts:
+        remote = home.remote(rollout.text, name)
+        if not isinstance(remote, LightRemote):
+            installed = machine.ETC / machine.CLUSTER
+            failed, said = await remote.shell(f"test ! -e {installed} || echo {installed}")
+            if failed:
+                raise remote.no_answer(said)
+            if str(installed) not in said:  # A blank machine may not be able to run steps yet.
+                return previous.Facts()
+        return await remote.run(previous_facts.gather, bool(home.settings().image))
+
+    names = home.admitted(parsed(rollout.text))
+    machines = dict(zip(names, await side_by_side(map(gather, names)), strict=True))
+    previous.require_previous(machines)
+    outdated.refuse(home.path)
+    return machines
 
 
 async def preview(rollout: Rollout, *changes: str) -> None:

@@ -10,7 +10,7 @@ from holdfast.applied.signed import unpack
 from holdfast.applied.stored import Home
 from holdfast.config.load import understood
 from holdfast.console.config.plan import differences
-from holdfast.console.deploy import engine, installer
+from holdfast.console.deploy import engine, installer, releases
 from holdfast.console.deploy.machine import CLUSTER, ETC, STATE
 from holdfast.console.deploy.previous import WORKLOADS, Edit, Facts
 from holdfast.errors import HoldfastError
@@ -26,7 +26,7 @@ def gather(in_containers: bool) -> Facts:
         version = version_of_image(image) if image else ""
     else:
         environment = installer.installed_environment()
-        version = _version_in(Path(environment)) if environment else ""
+        version = releases.version_of(environment) if environment else ""
     facts = Facts(version=version, processes=sorted(set(_lasting_processes())))
     state = engine.state_folder() if in_containers else STATE
     if edit := find_edit(ETC / CLUSTER, state):
@@ -46,7 +46,7 @@ def find_edit(file: Path, state: Path) -> Edit | None:
             return None
         applied = understood(unpack(kept.configuration.packed), "the configuration").cluster
         own = understood(text := file.read_bytes(), str(file)).cluster
-    except (HoldfastError, OSError):
+    except HoldfastError, OSError:
         return None  # What the services cannot read overrides nothing.
     keys = tuple(
         ".".join((*key, "")) for key in edited_settings(applied, own, original(kept, own, text))
@@ -60,12 +60,6 @@ def find_edit(file: Path, state: Path) -> Edit | None:
     return Edit(file=str(file), configuration=number, changes=changes) if changes else None
 
 
-def _version_in(prefix: Path) -> str:
-    """Read an environment's metadata, because its Python may no longer start."""
-    found = prefix.glob("lib/python3*/site-packages/holdfast-*.dist-info")
-    return next((path.stem.removeprefix("holdfast-") for path in found), "")
-
-
 def _lasting_processes() -> Iterator[tuple[str, str]]:
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # It has ended.
@@ -73,7 +67,7 @@ def _lasting_processes() -> Iterator[tuple[str, str]]:
             if name := _name_of(arguments):
                 prefix = Path(python).parent.parent if "/" in python else Path(_PREFIX_IN_IMAGE)
                 # The process may be in a container.
-                yield name, _version_in(process / "root" / str(prefix).lstrip("/"))
+                yield name, releases.version_of(process / "root" / str(prefix).lstrip("/"))
 
 
 def _name_of(arguments: list[str]) -> str:
