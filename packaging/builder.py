@@ -137,6 +137,7 @@ def build_deb(tree: Path, values: Values, out: Path) -> Path:
     for template, path in {
         "copyright": "usr/share/doc/holdfast/copyright",
         "deb/changelog": "usr/share/doc/holdfast/changelog.Debian.gz",
+        "deb/lintian-overrides": "usr/share/lintian/overrides/holdfast",
     }.items():
         write(tree / path, fill(template, values))
     files = {one.relative_to(tree): one.read_bytes() for one in files_of(tree)}
