@@ -62,7 +62,8 @@ def add_dependencies(tree: Path, processor: str, room: Path) -> list[str]:
     interpreter.run_pip(
         *("download", "--only-binary=:all:", "--find-links", room, "--dest", room),
         *(f"--platform={one}_{processor}" for one in platforms),
-        *("--constraint", ROOT / "constraints.txt", *list_requirements()),
+        f"--constraint={ROOT}/constraints.txt",
+        *list_requirements(),
     )
     pinned = (ROOT / "constraints.txt").read_text().lower().replace("-", "_").split()
     rows = []
