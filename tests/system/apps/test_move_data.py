@@ -108,8 +108,15 @@ class Shop(Scenario):
             self.alpha.run(f"rm /run/hold-{during}")
 
     def cycle_power(self, host):
-        """For some seconds after a boot, the status still shows the lease of the boot before."""
         host.cut_power()
+        self._boot(host)
+
+    def reboot_hosts(self):
+        self.site.on_each(lambda host: host.shut_down(within=300), self.site.hosts)
+        self.site.on_each(self._boot, self.site.hosts)
+
+    def _boot(self, host):
+        """For some seconds after a boot, the status still shows the lease of the boot before."""
         host.boot()
         boot = host.run("cat /proc/sys/kernel/random/boot_id").strip()
         self.site.desk.status(
@@ -218,7 +225,7 @@ def test_differences_are_reported_and_the_data_returns_to_the_other_host(shop):
     beta.run(f"test -e {replaced}/own; test ! -e {DATA}/own")
     assert not beta.run(f"find {DATA} ! -user postgres").strip()
     alpha.run(f"test -e {original_of(alpha, DATA)}/PG_VERSION; test ! -e {DATA}")
-    site.on_each(shop.cycle_power, site.hosts)
+    shop.reboot_hosts()
     shop.check_released(beta)
 
 
@@ -240,5 +247,5 @@ def test_a_failed_rehearsal_is_disproved_and_a_host_that_was_down_is_released(sh
     shop.check_released(owner)
     shop.type(UNPROTECT, host=owner)
     assert GROUP not in site.holdfast("config show")
-    site.on_each(shop.cycle_power, site.hosts)
+    shop.reboot_hosts()
     shop.check_released(owner)

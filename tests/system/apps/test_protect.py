@@ -4,11 +4,13 @@ import json
 
 import pytest
 
+from tests.hosts.network import LAN
+from tests.support.debian import DOCKER
 from tests.system.apps import manual
 from tests.system.apps.site import opened
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(1800), pytest.mark.part(1)]
-ADDRESS, LAN = "10.9.0.10", 0
+ADDRESS = "10.9.0.10"
 RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
 WALL, NO_WALL = f"ip rule add {RULE}", f"ip rule del {RULE}"
 """A routing rule that no trial sees fails the first step of `protect`."""
@@ -39,7 +41,7 @@ POLICY = "docker inspect -f '{{.HostConfig.RestartPolicy.Name}}' wiki"
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     tools = manual.packages(manual.command("applications.md", "apt-get install"))
-    packages = ("nginx", "busybox", "iproute2", "docker.io", "docker-compose", *tools)
+    packages = ("nginx", "busybox", "iproute2", *DOCKER, "docker-compose", *tools)
     with opened(tmp_path_factory.mktemp("site")) as made:
         made.on_each(lambda host: host.install("--no-install-recommends", *packages), made.hosts)
         made.on_each(lambda host: host.run(SET_UP), made.hosts)

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.hosts import power
 from tests.hosts.container import DebianContainer
 from tests.hosts.network import OBSERVER, OUT
-from tests.support.builds import NEXT, THIS, put_archive
+from tests.support.builds import NEXT, THIS
 from tests.support.containers import docker
 from tests.support.deployed_site import DeployedSite
 from tests.support.documents import ROOT

@@ -16,7 +16,7 @@ from tests.support.debian import SUITE
 from tests.support.documents import ROOT
 from tests.system.apps import software
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3000), pytest.mark.part(2)]
 PACKAGES = ",".join([*APT["volumes"], "ca-certificates", "openssh-client", "procps"])
 TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis", "pyroute2")
 ENVIRONMENT = "/opt/holdfast-releases/packaged"

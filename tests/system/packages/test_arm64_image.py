@@ -8,7 +8,12 @@ from tests.support.cache import run
 from tests.support.compose_site import PLACES
 from tests.support.containers import docker
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(3000), pytest.mark.usefixtures("emulator")]
+pytestmark = [
+    pytest.mark.apps,
+    pytest.mark.timeout(3000),
+    pytest.mark.usefixtures("emulator"),
+    pytest.mark.part(3),
+]
 
 
 def test_the_image_is_built_and_its_programs_run():

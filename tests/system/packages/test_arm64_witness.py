@@ -13,7 +13,12 @@ from tests.system.apps import manual
 from tests.system.apps.site import opened
 from tests.system.apps.test_hosts import UNCHANGED
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.usefixtures("emulator")]
+pytestmark = [
+    pytest.mark.apps,
+    pytest.mark.timeout(2400),
+    pytest.mark.usefixtures("emulator"),
+    pytest.mark.part(3),
+]
 
 
 def programs(place):

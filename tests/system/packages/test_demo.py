@@ -9,7 +9,7 @@ from tests.support import runtime
 from tests.support.cache import run
 from tests.support.documents import ROOT
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(1200), pytest.mark.part(2)]
 
 
 def pip_install(system, source, *build_tools):

@@ -33,6 +33,7 @@ def seat_operator(site, deb):
     shutil.copy(site.folder / "ssh/known", home / ".ssh/known_hosts")
 
 
+@pytest.mark.part(2)
 def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
     starts = ("apt-get", "holdfast init --name", "holdfast deploy --state", "holdfast protect")
     page = "\n".join(manual.command("install.md", start) for start in starts)
@@ -76,6 +77,7 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
         site.on_each(lambda host: host.run("command -v nbd-client"), site.hosts)
 
 
+@pytest.mark.part(1)
 def test_debian_13_needs_no_repair(tmp_path):
     with opened(tmp_path) as site:
         site.beta.run("adduser --system --group past")

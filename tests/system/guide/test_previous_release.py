@@ -8,7 +8,7 @@ import pytest
 from tests.support import builds
 from tests.system.apps.site import opened
 
-pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400), pytest.mark.part(1)]
 
 GROUPS = """
 [volumes.data]
