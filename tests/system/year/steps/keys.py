@@ -31,17 +31,11 @@ def revoke(site: Site, place: str) -> None:
 
 @step(2, lambda model: each(what=("all", "token", *model.places)))
 def rotate(site: Site, what: str) -> None:
-    """Nothing may be restarted, except a data path that 0.1.0 has started."""
+    """Nothing may be restarted."""
     places = site.model.places
     was = {place: _server_key(site, place) for place in places}
     named = what if what in places else f"--{what}"
-    command = f"holdfast keys rotate {named} --yes --no-pause"
-    if what != "token" and any(
-        one["pulse"].get("earlier_tls") for one in site.status()[1]["volumes"]
-    ):
-        assert "give --move-if-needed" in site.desk.run(command, code=2)
-        site.disturbs(groups=["database"])
-    site.desk.run(f"{command} --move-if-needed")
+    site.desk.run(f"holdfast keys rotate {named} --yes --no-pause")
     replaced = {place for place in places if _server_key(site, place) != was[place]}
     assert replaced == {"all": set(places), "token": set()}.get(what, {what})
 
