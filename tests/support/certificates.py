@@ -11,7 +11,7 @@ from holdfast.keys import pins
 
 
 def issue_listed(places: Mapping[str, Node | Witness], people: list[str], folder: Path) -> None:
-    """Issue the certificates, and give each place the list that names them all."""
+    """Issue certificates for the holders that have a folder, and give each place their list."""
     issue_missing(places, people, folder, {})
 
     def pins_of(kind: str) -> dict[str, list[str]]:
@@ -19,5 +19,5 @@ def issue_listed(places: Mapping[str, Node | Witness], people: list[str], folder
         return {path.parent.name: [pins.pin_of(path.read_bytes())] for path in found}
 
     listed = pins.Pins(server=pins_of("server"), client=pins_of("client"))
-    for place in places:
+    for place in listed.server:
         (folder / place / pins.FILE).write_bytes(msgspec.json.encode(listed))

@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.failover_decider.core.decide import decide, is_deferred
-from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write, WriteDone
+from holdfast.failover_decider.core.messages import PulseHeard, RunPreflight, Tick, WriteDone
 from holdfast.failover_decider.core.moves.orders import ORDER_AGAIN
 from holdfast.failover_decider.inputs import codec
 from holdfast.failover_decider.shell import pace
@@ -80,7 +80,8 @@ def test_after_a_routine_pulse_the_rules_wait_for_the_next_tick() -> None:
 
     state, effects = decide(state, replace(heard, routine=True), world.now, world.mint)
     assert effects == []
-    assert any(isinstance(one, Write) for one in decide(state, Tick(), world.now, world.mint)[1])
+    _, effects = decide(state, Tick(), world.now, world.mint)
+    assert any(isinstance(one, RunPreflight) for one in effects)
 
 
 def test_inputs_are_deferred_only_just_after_the_rules_ran_for_several_moves() -> None:

@@ -10,6 +10,7 @@ from holdfast.failover_decider.core.rules.verdicts import ORDERLY, Decision, Ref
 from holdfast.failover_decider.core.state import GroupView, NodeView, Preflight, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply
 
@@ -31,6 +32,8 @@ def asked_first(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
     for name in dict.fromkeys(filter(None, [owner, verdict.target])):
         waits |= _ask(step, view.group, step.node(name))
     if waits:
+        if view.refused[0] == Rule.NO_OTHER_NODE:  # there is one now, so no person is needed
+            step.set_group(replace(step.group(view.group), refused=("", "")))
         return None
     if owner is not None and (why := unstoppable(step.state, view, step.now)):
         return Refusal(verdict.rule, why, verdict.after, verdict.evidence)
