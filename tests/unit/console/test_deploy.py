@@ -96,8 +96,9 @@ def test_places_in_containers_are_upgraded_only_to_an_image_that_is_named(
 )
 def test_places_in_containers_take_no_wheels_and_no_odd_image(init, tmp_path, package, said):
     init(f"{PLACES} --watchdog --compose holdfast:1")
+    home = Home(tmp_path, Path(package))
     with pytest.raises(HoldfastError, match=said):
-        driver_for(Home(tmp_path, Path(package)))
+        _ = driver_for(home), home.remote(home.text(), "alpha")
 
 
 def test_a_second_init_changes_nothing(init, tmp_path):
