@@ -38,18 +38,14 @@ from holdfast.console.deploy.machine import (
     write_file,
 )
 from holdfast.console.deploy.steps import Files, bus_is_well, manifest_of, unpack
-from holdfast.rescue import mark as rescue_mark
-from holdfast.rescue.mark import MARK, PROGRESS
-from holdfast.rescue.stops import STOPS
+lazy from holdfast.rescue.mark import MARK, PROGRESS, REBUILT
+lazy from holdfast.rescue.stops import STOPS
 
-REBUILT = f"secrets/{rescue_mark.REBUILT}"
 TROUBLES = "notifier/troubles.json"
 BUS_WITHIN, MOST_BYTES = 20.0, 1 << 20
 _SURVEYED = (
-    MARK,
     f"recovery/{CLUSTER}",
     f"failover_decider/{CLUSTER}",
-    STOPS,
     "recovery/groups/*.json",
     "storage_replication/*/superblock",
     "storage_replication/*/instance",
@@ -64,7 +60,6 @@ _OF_OLD_RECORDS = (
     "recovery/lease.json",
     "recovery/groups/*.json",
     "storage_replication/volumes.json",
-    PROGRESS,
 )
 
 
@@ -85,7 +80,7 @@ def survey() -> Survey:
         place=place,
         image=image,
         text=read_file(ETC / CLUSTER),
-        state=_read(_state(), *_SURVEYED),
+        state=_read(_state(), MARK, STOPS, *_SURVEYED),
         secrets=_read(ETC / "secrets", "*", "channels.d/*", "operator/ca.pem"),
     )
 
@@ -186,7 +181,8 @@ def reset(files: Files) -> None:
     """Set a halted place's votes, records and keys aside, and give it the bundle's."""
     state = _state()
     if not (state / MARK).exists():
-        if installed_place() and read_file(ETC / REBUILT) != files.get(REBUILT, ""):
+        rebuilt = f"secrets/{REBUILT}"
+        if installed_place() and read_file(ETC / rebuilt) != files.get(rebuilt, ""):
             raise Failed("it was not halted with the others", "run the command again")
         return
     stop_services()
@@ -194,7 +190,8 @@ def reset(files: Files) -> None:
     aside.parent.mkdir(mode=0o700, exist_ok=True)
     with contextlib.suppress(FileNotFoundError):  # the operator's own files stay there
         shutil.copytree(ETC / "secrets", aside / "secrets")
-    for path in (path for pattern in _OF_OLD_RECORDS for path in list(state.glob(pattern))):
+    patterns = (*_OF_OLD_RECORDS, PROGRESS)
+    for path in (path for pattern in patterns for path in list(state.glob(pattern))):
         if path == state / TROUBLES and '"rebuilt_at":' in read_file(path):
             continue  # that version tells people of the end of these troubles
         target = aside / path.relative_to(state)

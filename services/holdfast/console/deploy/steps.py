@@ -27,7 +27,7 @@ from holdfast.console.deploy.machine import (
     write_file,
 )
 from holdfast.local.machine import is_virtual
-from holdfast.rescue.mark import MARK, SUPERSEDED
+lazy from holdfast.rescue.mark import MARK, SUPERSEDED
 
 Files = dict[str, str]
 
