@@ -84,6 +84,11 @@ async def test_a_step_brings_its_release_and_a_later_command_needs_no_archive(tm
         assert names(opt) == [archives.read(archive).archives[HERE].release]
 
 
+async def test_a_named_archive_runs_the_steps_in_place_of_another_build(tmp_path):
+    first = await machine(Source(pack(tmp_path / "first"))).python()
+    assert await machine(Source(pack(tmp_path / "second", python=f"{PYTHON}#"))).python() != first
+
+
 async def test_all_machines_that_lack_a_release_are_named(tmp_path, opt):
     old = await provide(Source(pack(tmp_path / "old", "1.1.0")))
     with pytest.raises(NoRelease) as error:

@@ -62,7 +62,9 @@ class Remote:
         fitting = [name for name in system.releases if name.startswith(f"{ours}-")]
         packages = (self.source.default, self.source.own)
         package = next((one for one in packages if one and one.version == ours), None)
-        if package and (not fitting or _is_unpacked(package, system)):
+        if package and (
+            package is self.source.named or not fitting or _is_unpacked(package, system)
+        ):
             release = await self.install(package)
         elif fitting or system.releases:
             release = max(fitting or system.releases, key=numbers)
