@@ -11,6 +11,7 @@ import pytest
 
 from holdfast.client.connection import Which
 from holdfast.client.findings import degradations
+from holdfast.codes import Code
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.config import copies
@@ -204,7 +205,7 @@ def test_voters_and_addresses_are_the_layout(old, new, refused):
     "trouble",
     [
         {"silent_voters": ["witness"]},
-        {"notices": {"witness": NO_MEMORY}},
+        {"notices": {"witness": NO_MEMORY}, "notice_codes": {"witness": Code.NO_MEMORY}},
         {"nodes": [replace(NODE, lease_valid=False)]},
         {"nodes": [replace(NODE, leaving="it shuts down")]},
         {"groups": [replace(GROUP, reported="failed")]},
