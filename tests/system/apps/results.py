@@ -74,7 +74,7 @@ _PAGE = """\
 # Applications under test
 
 {headline} pass: one `holdfast protect` command each, and no promised write is lost.
-`make apps ONLY=test_applications DRAW=all` writes this page, and `ONLY=redis` one row of it.
+`make apps ONLY=test_applications DRAW=all KEEP=1` writes this page, and `ONLY=redis` one row of it.
 [Applications](../applications.md) has the instructions for users.
 
 The times are the longest gap between two acknowledged writes during a step, in seconds. Each row is

@@ -64,5 +64,5 @@ def test_no_promised_write_is_lost(name, sites):
 def _keep(name: str, result: results.Result) -> None:
     result.load = round(os.getloadavg()[1], 1)
     # The page is about containers with Debian 12.
-    if os.environ.get("CI") != "true" and SUITE == "bookworm" and not WHOLE:
+    if os.environ.get("KEEP") and SUITE == "bookworm" and not WHOLE:
         results.keep(name, result)

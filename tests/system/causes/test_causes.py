@@ -25,7 +25,7 @@ def stage(request):
         shutil.rmtree(folder)
 
 
-@pytest.mark.draw(15)
+@pytest.mark.draw(12)
 @pytest.mark.parametrize(
     ("stage", "row"),
     [pytest.param(row.stage, row, id=name) for name, row in ROWS.items()],

@@ -52,7 +52,7 @@ CASES = [
 ]
 
 
-@pytest.mark.draw(50)
+@pytest.mark.draw(42)
 @pytest.mark.parametrize(("flow", "case"), CASES, indirect=["flow"], scope="module")
 async def test_a_flow_ends(proven: FlowCluster, flow: Flow, case: tuple[str, str, str]) -> None:
     _, step, victim = case

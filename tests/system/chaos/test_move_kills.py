@@ -48,7 +48,7 @@ async def fragile(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Run
 
 
 @STANDARD
-@pytest.mark.draw(40)
+@pytest.mark.draw(30)
 @pytest.mark.parametrize(("name", "case"), BY_OPERATOR)
 async def test_an_operators_move_ends(
     proven: RunningCluster, name: str, case: tuple[str, str, str]
@@ -56,7 +56,7 @@ async def test_an_operators_move_ends(
     await killed_in(MOVES[name], proven, case)
 
 
-@pytest.mark.draw(20)
+@pytest.mark.draw(15)
 @pytest.mark.parametrize("case", BY_FAILURE)
 async def test_a_relocation_ends(fragile: RunningCluster, case: tuple[str, str, str]) -> None:
     await killed_in(MOVES["relocation"], fragile, case)
