@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from holdfast.console.deploy.machine import UNITS
 from tests.support import builds
 from tests.system.apps.site import opened
 
@@ -23,7 +24,7 @@ resources.server = { kind = "process", command = ["sleep", "7777"] }
 """
 FILE = "/etc/holdfast/cluster.toml"
 STATE = f"""systemctl show -P InvocationID holdfast-bus holdfast@failover_decider
-find {FILE} /etc/holdfast/secrets /etc/systemd/system/holdfast* -type f -exec sha256sum {{}} +"""
+find {FILE} /etc/holdfast/secrets {UNITS} -type f -exec sha256sum {{}} + | sort"""
 
 
 def test_an_older_cluster_is_refused_until_it_has_gone_through_the_previous_release(tmp_path):
