@@ -74,8 +74,11 @@ class Rollout:
             base = parsed(self.text)
             if known.history:
                 last = max(known.history[0].number, verifier.newest)
-                known = trusted(await verifier.examine(last))
-                base = known.cluster()
+                applied = trusted(await verifier.examine(last))
+                base = applied.cluster()
+                # An interrupted change of machines is in the places' files before it is applied.
+                if not fixed(base, known.cluster()):
+                    known = applied
             if known.doubt and await self._hosts_agree(base, known.cluster()):
                 copies.note_seen(self.home.path, known.text)
                 known = await verifier.examine()
