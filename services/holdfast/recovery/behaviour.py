@@ -22,6 +22,8 @@ from holdfast.local import compared, file_trees, image, listeners, written
 from holdfast.local.listeners import ANY, Listener
 from holdfast.wire.behaviour import Behaviour, Opening, Served
 from holdfast.wire.surveys import Endpoint
+
+# Recovery also runs without the extra `host`.
 lazy from holdfast.kinds.systemd import family
 
 MOST_PORTS, MOST_PATHS, MOST_WORDS, LONGEST_PATH = 24, 32, 5000, 200
@@ -177,7 +179,6 @@ def _named(configuration: list[str], group: Surroundings) -> list[str]:
 
 
 async def _pids(config: SystemdResource) -> set[int]:
-    # Recovery also runs without the extra `host`.
     return {pid for one in await family.of_daemons(config.name) for pid in one.pids()}
 
 

@@ -7,6 +7,8 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 import msgspec
+
+# Recovery also runs without the extra `host`.
 lazy from cryptography import x509
 lazy from cryptography.x509 import Certificate
 
@@ -35,7 +37,6 @@ async def find_outdated(unit: str, moving: Sequence[str]) -> Finding:
 
     Only ports that its configuration declares as TLS are asked, so that no other server gets bytes.
     """
-    # Recovery also runs without the extra `host`.
     avoided = mounts.with_shared_storage(moving)
     configuration = (await setup_of(SystemdResource(unit=unit))).files
     files = list(islice(file_trees.files(configuration, avoided), MOST_FILES))

@@ -8,6 +8,7 @@ import copy
 from collections.abc import Collection
 from typing import Any
 
+# Few starts need the writer, and a restarting service has little time.
 lazy import tomlkit
 
 from holdfast.applied.signed import digest, unpack
@@ -60,7 +61,6 @@ def edited_settings(applied: ClusterFile, own: ClusterFile, base: ClusterFile | 
 
 def with_own_layout(applied: bytes, own: bytes, keys: Collection[Key]) -> tuple[ClusterFile, bytes]:
     """Return the applied text with these keys of the layout from `own`. Raises ConfigError."""
-    # Few starts need the writer, and a restarting service has little time.
     ours = understood(own, "this place's cluster file")
     tree = copy.deepcopy(understood(applied, "the applied configuration").file.tree)
     for key in keys:

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import Any, Literal
 
 import msgspec
+
+# Loading it takes a tenth of a second or more, which a service that starts saves.
 lazy from cryptography import x509
 
 from holdfast import clock
@@ -65,7 +67,6 @@ def ending(folder: Path, now: datetime, *, within: float = NOTICE_DAYS) -> list[
 
 def held(folder: Path) -> list[Validity]:
     """Every certificate in a secrets folder that this user may read."""
-    # Loading it takes a tenth of a second or more, which a service that starts saves.
     found = []
     for path in sorted(folder.glob("*.pem")):
         try:

@@ -12,6 +12,8 @@ from holdfast.events import Envelope
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command
 from holdfast.local.disk_reserve import require_near_state
+
+# Lazy, because it imports the cluster file's types, which import the channels.
 lazy from holdfast.events.registry import read
 
 MEANINGS = {"path": "a file, or `-`"}
@@ -49,7 +51,6 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 
 def line(envelope: Envelope) -> Line:
     """The notification in words."""
-    # Not at the top: it imports the cluster file's types, which import the channels.
     return Line(
         time=envelope.time,
         event=envelope.type.split(".")[1],

@@ -10,9 +10,6 @@ from pathlib import Path
 from typing import Annotated, Any, ClassVar, Literal
 
 from msgspec import UNSET, Meta, UnsetType
-lazy from pysnmp.entity.config import add_transport
-lazy from pysnmp.error import PySnmpError
-lazy from pysnmp.hlapi.v3arch import asyncio as snmp
 
 from holdfast.channels.base import SendFailed, missing_extra
 from holdfast.channels.notice import Notice
@@ -134,6 +131,9 @@ class Snmp:
         return "acknowledged" if settings.inform else "sent; a trap gets no answer"
 
     async def _send(self, notice: Notice, family: socket.AddressFamily, host: object) -> None:
+        from pysnmp.error import PySnmpError
+        from pysnmp.hlapi.v3arch import asyncio as snmp
+
         settings, who = self.settings, self._credentials(snmp)
         kind = snmp.UdpTransportTarget if family == socket.AF_INET else snmp.Udp6TransportTarget
         target = await kind.create((host, settings.port), timeout=settings.deadline, retries=0)
@@ -193,6 +193,8 @@ async def _attach(
     engine: Any, target: Any, family: socket.AddressFamily
 ) -> asyncio.Future[OSError]:
     """Give the engine a socket whose first error is the result; pysnmp's own ignores errors."""
+    from pysnmp.entity.config import add_transport
+
     loop, protocol = asyncio.get_running_loop(), target.PROTO_TRANSPORT()
     refusal: asyncio.Future[OSError] = loop.create_future()
     protocol.error_received = lambda error: None if refusal.done() else refusal.set_result(error)

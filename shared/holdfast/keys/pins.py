@@ -9,6 +9,8 @@ import logging
 from pathlib import Path
 
 import msgspec
+
+# Loading it takes a tenth of a second or more, which a service that starts saves.
 lazy from cryptography import x509
 lazy from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
@@ -60,7 +62,6 @@ class Pins(msgspec.Struct, frozen=True, kw_only=True):
 
 def pin_of(certificate: bytes) -> str:
     """The pin of a certificate in PEM, or in DER as from `getpeercert(True)`. Raises ValueError."""
-    # Loading it takes a tenth of a second or more, which a service that starts saves.
     der = certificate.startswith(b"\x30\x82")
     load = x509.load_der_x509_certificate if der else x509.load_pem_x509_certificate
     key = load(certificate).public_key()

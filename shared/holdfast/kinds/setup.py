@@ -18,6 +18,8 @@ from holdfast.kinds.vm import comparison, definition
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain
 from holdfast.local import file_trees, image
+
+# Recovery also runs without the extra `host`.
 lazy from holdfast.kinds.systemd import family
 lazy from holdfast.kinds.systemd.manager import manager
 
@@ -61,7 +63,6 @@ async def setup_of(service: Service) -> Setup:
 
 
 async def _of_unit(name: str) -> Setup:
-    # Recovery also runs without the extra `host`.
     async with manager() as systemd:
         needed = family.essential(await family.read(systemd, name))
         units = [await systemd.properties(one.name) for one in needed]

@@ -13,7 +13,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from holdfast.kinds.systemd import family, manager
+from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import fanotify, written
 from holdfast.local.observer import Observer, Watch
@@ -34,7 +34,7 @@ def no_fanotify():
 async def node(tmp_path, monkeypatch):
     monkeypatch.setattr(written_data, "_OBSERVER", Observer())
     monkeypatch.setattr(fanotify, "new_queue", no_fanotify)
-    monkeypatch.setattr(manager, "booted", lambda: True)
+    monkeypatch.setattr(written_data, "booted", lambda: True)
     monkeypatch.setattr(family, "of_daemons", AsyncMock(return_value=[]))
     monkeypatch.setattr(written, "CACHES", ())  # tmp_path lies in one
     monkeypatch.setattr(written, "LASTS", 0)

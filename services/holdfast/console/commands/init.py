@@ -31,6 +31,8 @@ from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
 from holdfast.keys.confirmation import OPERATOR
+
+# Lazy, because `bus-config` runs at every start of a place in containers.
 lazy from holdfast.console.deploy import bundle, light_remote
 lazy from holdfast.console.deploy.home import create_home
 
@@ -82,7 +84,6 @@ def init(
     certificates.check_days(days)
     before = _contents(out)
     if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
-        # Not at the top: `bus-config` runs at every start of a place in containers.
         names = _names(san or [])
         places = create_home(
             out, config, layout, deployment, renew=renew, names=names, tls=tls, days=days

@@ -14,6 +14,8 @@ from holdfast.client.arguments import Reason
 from holdfast.client.terminal import print_json, report
 from holdfast.console.frame.endings import OnlyPlanned, Refusal, Unchanged
 from holdfast.console.frame.streams import Transcript, tolerant
+
+# Lazy, because `bus-config` runs at every start of a place in containers.
 lazy from holdfast.client.connection import DEFAULT_CLUSTER
 lazy from holdfast.client.recording import record_reason
 
@@ -75,7 +77,6 @@ def with_reason[AsyncCommand: Callable[..., Awaitable[int]]](
 
 async def _record(words: list[object], options: dict[str, Any], reason: str) -> None:
     if reason:
-        # Not at the top: `bus-config` runs at every start of a place in containers.
         named = (f"{key}={value}" for key, value in options.items() if isinstance(value, str))
         line = " ".join(str(one) for one in (*words, *named) if one)
         await record_reason(options.get("which", DEFAULT_CLUSTER), line, reason)

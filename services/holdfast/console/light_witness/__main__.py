@@ -12,6 +12,8 @@ from pathlib import Path
 from holdfast.config.light_witness import IN_CONTAINER, PROGRAM
 from holdfast.console.light_witness import supervisor
 from holdfast.errors import HoldfastError
+
+# Lazy, because the supervisor would keep all of this in memory.
 lazy from holdfast.console.light_witness import installing
 
 
@@ -27,7 +29,6 @@ def main() -> int:
         if options.action == "run":
             asyncio.run(supervisor.run(folder))
             return 0
-        # Not at the top: the supervisor would keep all of this in memory.
         if options.action == "unseal":
             installing.unseal(folder, sys.stdin.buffer.read())
         else:

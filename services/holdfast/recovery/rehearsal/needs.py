@@ -23,6 +23,8 @@ from holdfast.local import cgroup, image
 from holdfast.recovery.behaviour import is_service
 from holdfast.recovery.rehearsal.plan import Cannot
 from holdfast.wire.rehearsals import Result
+
+# Recovery also runs without the extra `host`.
 lazy from holdfast.kinds.container import clients
 lazy from holdfast.kinds.systemd import family
 lazy from holdfast.kinds.systemd.manager import booted, manager
@@ -148,7 +150,6 @@ async def _unfit_here(config: Resource) -> tuple[str, str] | None:
 
 
 async def _unfit_unit(name: str) -> tuple[str, str] | None:
-    # Recovery also runs without the extra `host`.
     if not booted():
         return "systemd does not run this machine", LEAVE_OUT
     with contextlib.suppress(ActionFailed):  # the start inside tells what is wrong

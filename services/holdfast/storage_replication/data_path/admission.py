@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+# Loading it takes a tenth of a second or more, which a data path without TLS saves.
 lazy from cryptography import x509
 
 from holdfast.bus.certificates import RenewedContext
@@ -122,7 +123,6 @@ def admission_of(secrets: Path | None, clients: Iterable[str] = ()) -> Admission
 
 
 def _name_in(certificate: Path) -> str:
-    # Loading it takes a tenth of a second or more, which a data path without TLS saves.
     subject = x509.load_pem_x509_certificate(certificate.read_bytes()).subject
     names = subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     return str(names[0].value) if names else ""

@@ -27,6 +27,8 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness.outdated import watch_certificates
 from holdfast.structs import replace
 from holdfast.wire.pulses import Instance
+
+# Recovery also runs without the extra `host`, and a first import can take seconds.
 lazy from holdfast.kinds.systemd.manager import manager
 
 RESTART_WITHIN = 2.0
@@ -133,7 +135,6 @@ async def _repeat(check: checks.ActiveCheck, setting: checks.Setting, note: Note
 
 
 async def _watch_unit(name: str, note: Note) -> None:
-    # Recovery also runs without the extra `host`, and a first import can take seconds.
     await asyncio.to_thread(importlib.import_module, "holdfast.kinds.systemd.manager")
     async with manager(watch=name) as systemd:
         down_since: float | None = None

@@ -29,6 +29,8 @@ from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.structs import replace
 from holdfast.wire.surveys import Proposal, Surveyed
+
+# Recovery also runs without the extra `host`.
 lazy from holdfast.kinds.address.kind import in_use
 
 WITHIN = 40.0
@@ -134,5 +136,4 @@ async def _local_data(proposal: Proposal) -> str:
 
 
 async def _in_use(config: AddressResource) -> str:
-    # Recovery also runs without the extra `host`.
     return await in_use(config)

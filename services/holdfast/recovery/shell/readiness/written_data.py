@@ -31,6 +31,8 @@ from holdfast.recovery.shell.readiness.local_data import listed
 from holdfast.recovery.shell.readiness.older_data import OlderData
 from holdfast.recovery.shell.readiness.reading import FindData, Service
 from holdfast.wire.comparisons import MOST_READ
+
+# Recovery also runs without the extra `host`.
 lazy from holdfast.kinds.systemd import family
 lazy from holdfast.kinds.systemd.manager import booted, manager
 
@@ -193,7 +195,6 @@ class WrittenData:
         return sorted(kept, key=lambda path: not compared.is_setting(path))[:MOST_READ]
 
     async def _follow(self, phase: str, *, steady: bool) -> None:
-        # Recovery also runs without the extra `host`.
         watches, skip = _OBSERVER.watches, self._skipped()
         for name, unit in self._units.items() if booted() else ():
             key = self._plan.group, name
