@@ -76,7 +76,7 @@ def test_every_example_is_on_a_page_that_a_test_runs():
 
 @pytest.mark.parametrize("page", [README, *GUIDE], ids=lambda page: page.name)
 def test_no_output_stands_in_a_block_that_is_not_compared(page):
-    commands = "(make|holdfast|sed|apt-get|reboot|systemctl)\\b"
+    commands = "(make|(/usr/bin/)?holdfast|sed|apt-get|reboot|systemctl)\\b"
     mails = "\\[shop] "  # the suite `guide` waits for these
     for line in "".join(blocks(page, "text")).splitlines():
         assert re.match(mails if page.stem == "notifications" else commands, line)
