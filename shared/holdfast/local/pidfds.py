@@ -1,10 +1,9 @@
-"""File descriptors that refer to a process (Linux 5.3), with any build of Python.
+"""File descriptors that refer to a process (Linux 5.3).
 
-A Python that was built against old kernel headers, as conda-forge's is, lacks these two calls.
+The bundled Python is built against old kernel headers, and lacks these calls.
 """
 
 import os
-import signal
 lazy import ctypes
 
 _SEND_SIGNAL, _OPEN, _GET_FD = 424, 434, 438
@@ -12,16 +11,13 @@ _SEND_SIGNAL, _OPEN, _GET_FD = 424, 434, 438
 
 
 def of(pid: int) -> int:
-    """As `os.pidfd_open`: the caller closes the descriptor. Raises OSError."""
-    return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else _call(_OPEN, pid, 0)
+    """Open a descriptor of a process, which the caller closes. Raises OSError."""
+    return _call(_OPEN, pid, 0)
 
 
 def send_signal(pidfd: int, number: int) -> None:
-    """As `signal.pidfd_send_signal`. Raises OSError."""
-    if hasattr(signal, "pidfd_send_signal"):
-        signal.pidfd_send_signal(pidfd, number)
-    else:
-        _call(_SEND_SIGNAL, pidfd, number, 0, 0)
+    """Send a signal to that process. Raises OSError."""
+    _call(_SEND_SIGNAL, pidfd, number, 0, 0)
 
 
 def descriptor(pidfd: int, number: int) -> int:

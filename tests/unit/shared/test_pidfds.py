@@ -11,9 +11,7 @@ from holdfast.local import pidfds
 from tests.support.documents import ROOT
 
 
-def test_the_system_calls_are_made_directly(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(os, "pidfd_open", raising=False)
-    monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
+def test_the_system_calls_are_made_directly() -> None:
     with subprocess.Popen(["sleep", "30"]) as child, open(pidfds.of(child.pid), "rb") as pidfd:
         assert not os.get_inheritable(pidfd.fileno())
         assert not select.select([pidfd], [], [], 0)[0]
@@ -26,8 +24,8 @@ def test_the_system_calls_are_made_directly(monkeypatch: pytest.MonkeyPatch) -> 
         pidfds.of(child.pid)
 
 
-def test_no_other_module_calls_what_such_a_python_lacks() -> None:
+def test_no_module_calls_what_such_a_python_lacks() -> None:
     sources = [*ROOT.glob("services/**/*.py"), *ROOT.glob("shared/**/*.py")]
     calls = (".pidfd_open(", ".pidfd_send_signal(", ".posix_spawn(")
     using = [one.name for one in sources if any(call in one.read_text("utf-8") for call in calls)]
-    assert using == ["pidfds.py"]
+    assert using == []

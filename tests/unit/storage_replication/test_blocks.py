@@ -187,6 +187,17 @@ async def test_extents_are_bounded(backing: Path, monkeypatch: pytest.MonkeyPatc
     file.close()
 
 
+def test_cached_data_is_read_without_waiting(backing):
+    file = RawFile(backing)
+    with backing.open("r+b", buffering=0) as writer:
+        os.pwrite(writer.fileno(), b"cached", 4096)
+    data = file.peek(4096, 6)
+    file.close()
+    if not file._can_peek:
+        pytest.skip("this kernel has no reads without waiting on the tests' file system")
+    assert data == b"cached"
+
+
 def first_page_is_cached(path: Path) -> bool:
     """Not by `peek`: a read that may not wait starts the disk's read, which can end first."""
     resident = ctypes.c_ubyte()

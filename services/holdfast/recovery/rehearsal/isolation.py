@@ -71,7 +71,11 @@ def enter(plan: Plan) -> None:
         with contextlib.suppress(OSError):
             settings[name] = Path("/proc/sys", name).read_text()
     os.unshare(
-        os.CLONE_NEWNS | os.CLONE_NEWNET | os.CLONE_NEWIPC | os.CLONE_NEWUTS | os.CLONE_NEWCGROUP
+        os.CLONE_NEWNS
+        | os.CLONE_NEWNET
+        | os.CLONE_NEWIPC
+        | os.CLONE_NEWUTS
+        | kernel.CLONE_NEWCGROUP
     )
     kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.PRIVATE)
     _mount_proc(plan.root / "proc", settings)

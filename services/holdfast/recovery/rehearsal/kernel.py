@@ -6,6 +6,8 @@ from pathlib import Path
 
 READ_ONLY, NO_SUID, NO_DEVICES, NO_EXEC, _REMOUNT = 0x1, 0x2, 0x4, 0x8, 0x20
 BIND, RECURSIVE, PRIVATE, SHARED = 0x1000, 0x4000, 0x40000, 0x100000
+CLONE_NEWCGROUP = 0x2000000
+"""The bundled Python lacks this one in `os`."""
 _DETACH, _NO_FOLLOW = 0x2, 0x8
 _PR_SET_PDEATHSIG, _PR_CAPBSET_DROP = 1, 24
 _LIBC = ctypes.CDLL(None, use_errno=True)

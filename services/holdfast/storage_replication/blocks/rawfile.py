@@ -22,6 +22,10 @@ _ZERO_RANGE = 0x10
 _libc = ctypes.CDLL(None, use_errno=True)
 _fallocate = _libc.fallocate
 _fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+# The bundled Python has no flags for `os.preadv`.
+_preadv2, _IoVector, _RWF_NOWAIT = _libc.preadv2, ctypes.c_size_t * 2, 0x8
+_preadv2.argtypes = [ctypes.c_int, _IoVector, ctypes.c_int, ctypes.c_int64, ctypes.c_int]
+_preadv2.restype = ctypes.c_ssize_t
 ALIGNMENT = 4096
 """Of offsets and lengths; no Linux device has larger logical blocks by default."""
 _PART = 1 << 20
@@ -203,19 +207,16 @@ class RawFile:
     def peek(self, offset: int, length: int) -> bytearray | None:
         """What `pread` would return, if that needs no waiting; else None. Raises OSError."""
         self._require_sound()
-        if not (self._can_peek and hasattr(os, "RWF_NOWAIT")):  # some builds of Python lack it
+        if not (self._can_peek and length):
             return None
         self._read_ahead(offset, length)
         data = bytearray(length)
-        try:
-            got = os.preadv(self._fd, [data], offset, os.RWF_NOWAIT)
-        except BlockingIOError:
-            return None
-        except OSError as error:
-            if error.errno not in _NOT_POSSIBLE:
-                raise
+        vector = _IoVector(ctypes.addressof(ctypes.c_char.from_buffer(data)), length)
+        got = _preadv2(self._fd, vector, 1, offset, _RWF_NOWAIT)
+        if got < 0 and (number := ctypes.get_errno()) not in (errno.EAGAIN, errno.EINTR):
+            if number not in _NOT_POSSIBLE:
+                raise OSError(number, os.strerror(number))
             self._can_peek = False
-            return None
         return data if got == length else None
 
     def pwrite(self, offset: int, data: bytes | memoryview) -> None:
