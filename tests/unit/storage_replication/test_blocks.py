@@ -187,7 +187,7 @@ async def test_extents_are_bounded(backing: Path, monkeypatch: pytest.MonkeyPatc
     file.close()
 
 
-def test_cached_data_is_read_without_waiting(backing):
+async def test_cached_data_is_read_without_waiting(backing):
     file = RawFile(backing)
     with backing.open("r+b", buffering=0) as writer:
         os.pwrite(writer.fileno(), b"cached", 4096)
