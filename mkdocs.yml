@@ -172,6 +172,12 @@ nav:
           - tests/simulation/README.md
           - tests/simulation/model/README.md
           - tests/system/apps/README.md
+          - tests/hosts/README.md
+          - tests/system/guide/README.md
+          - tests/system/disasters/README.md
+          - tests/system/storage/README.md
+          - tests/system/guests/README.md
+          - tests/system/packages/README.md
           - tests/system/whole/README.md
           - tests/system/stock/README.md
           - tests/released/README.md
