@@ -6,6 +6,7 @@ The machine is this one: `ssh` runs its command here, and the releases are in a 
 import ast
 import io
 import os
+import shlex
 import sys
 import tarfile
 import time
@@ -28,7 +29,7 @@ from tests.support.documents import DOCS
 
 OURS, HERE = version("holdfast"), os.uname().machine
 WEB = parsed((DOCS / "examples/web.toml").read_text())
-PYTHON = f'#!/bin/sh\nexec {sys.executable} "$@"\n'
+PYTHON = f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n'
 
 
 @pytest.fixture(autouse=True)

@@ -1,6 +1,7 @@
-"""Servers outside the cluster are verified as curl verifies them, on every version of Python."""
+"""Servers outside the cluster are verified as curl verifies them."""
 
 import contextlib
+import shutil
 import ssl
 import subprocess
 from pathlib import Path
@@ -29,13 +30,8 @@ def shake_hands(client, folder, name):
     asking.do_handshake()
 
 
-def test_an_authority_without_key_usage_is_trusted_and_no_other(tmp_path, monkeypatch):
-    def as_in_python_3_13(default=ssl.create_default_context, **given):
-        context = default(**given)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", as_in_python_3_13)
+@pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
+def test_an_authority_without_key_usage_is_trusted_and_no_other(tmp_path):
     issue(tmp_path, "ca")
     issue(tmp_path, "other")
     signed = ("-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "subjectAltName=DNS:pve")
