@@ -49,7 +49,7 @@ def main() -> int:
     option = parser.add_argument
     option("names", nargs="*", metavar="NAME", help="a suite, or `all`")
     option("--install", action="store_true", help="install what they need, as root on Debian")
-    option("--packages", action="store_true", help="install their packages, and run nothing")
+    option("--prepare", action="store_true", help="install what they need, and run nothing")
     option("--table", type=Path, default=TABLE)
     given = parser.parse_args()
     table = load(given.table)
@@ -60,8 +60,9 @@ def main() -> int:
     if not suites:
         show(table)
         return 0
-    if given.packages:
-        needs.install_packages(suites)
+    if given.prepare:
+        for suite in suites:
+            needs.install(suite)
         return 0
     # Also SIGINT, which a shell lets its background jobs ignore, and so their children.
     for number in (signal.SIGINT, signal.SIGTERM):

@@ -29,9 +29,9 @@ def lacking(suite: Suite) -> str:
     return f"needs {' and '.join(needs)}" if needs else ""
 
 
-def install_packages(suites: list[Suite]) -> None:
+def _install_packages(suite: Suite) -> None:
     """Raises SubprocessError or OSError."""
-    packages = missing_packages(sorted({name for suite in suites for name in suite.packages}))
+    packages = missing_packages(suite.packages)
     if not packages:
         return
     _run("apt-get -qq update")
@@ -43,7 +43,7 @@ def install_packages(suites: list[Suite]) -> None:
 
 def install(suite: Suite) -> None:
     """Install the suite's packages and run its `setup`. Raises SubprocessError or OSError."""
-    install_packages([suite])
+    _install_packages(suite)
     for command in suite.setup:
         _run(command)
 

@@ -1,4 +1,4 @@
-"""The rows of table.toml."""
+"""The rows of table.toml. The runner uses the standard library alone, and works without `.venv`."""
 
 import re
 import tomllib
