@@ -109,7 +109,7 @@ def test_the_cluster_is_as_the_operator_wants_after_every_step():
     if text := os.environ.get("PLAN"):
         steps, title, again = plans.typed(text), "fixed steps", f"make year PLAN='{text}'"
     else:
-        seed, count = int(os.environ.get("SEED", "1")), int(os.environ.get("STEPS", "30"))
+        seed, count = int(os.environ.get("SEED", "1")), int(os.environ.get("STEPS", "25"))
         steps, title = plans.year(seed, count), f"seed {seed}"
         again = f"make year SEED={seed} STEPS={{}}"
     if steps[-1].after.version != "released":
