@@ -1,4 +1,4 @@
-"""What a place is given: its bundle of files, as a compressed tar archive."""
+"""A bundle is the compressed tar archive with the files that one machine needs."""
 
 import gzip
 import io

@@ -1,4 +1,4 @@
-"""What both kinds of installation do with a bundle's keys."""
+"""These steps handle a bundle's keys, both under systemd and in containers."""
 
 import contextlib
 import hashlib

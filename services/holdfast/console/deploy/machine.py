@@ -17,7 +17,7 @@ ETC = Path("/etc/holdfast")
 STATE, STORE = Path(paths.STATE), Path(paths.STORE)
 RELEASES = Path("/opt/holdfast-releases")
 PACKAGED, PACKAGED_ARCHIVES = RELEASES / "packaged", Path("/usr/lib/holdfast")
-"""Of the deb or rpm package: the link to the `bin` of its release, and its archives."""
+"""The deb or rpm keeps a link to the `bin` of its release, and its archives, at these paths."""
 KEPT_ARCHIVES = "archives"
 """The folder of a release that has its archives, so that a survivor can install new machines."""
 LOCK = Path("/run/holdfast-installer.lock")

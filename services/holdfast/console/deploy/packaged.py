@@ -1,4 +1,4 @@
-"""What the deb and the rpm do once their release is unpacked: `configure` and `remove`.
+"""The scripts of the deb and the rpm run `configure` and `remove` in their unpacked release.
 
 packaging/setup runs it with the Python of that release.
 """

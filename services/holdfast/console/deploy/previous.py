@@ -34,10 +34,10 @@ class Edit(TypedDict):
 
 
 class Facts(TypedDict, total=False):
-    """What a machine has. What is absent, or cannot be told, is left out."""
+    """These facts describe the software on a machine. A fact that is unknown is left out."""
 
     version: str
-    """That of the installed services, whether they run or not."""
+    """The installed services have this version, whether they run or not."""
     processes: list[tuple[str, str]]
     """The name and version of each process that outlives an upgrade."""
     edit: Edit
